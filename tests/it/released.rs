@@ -2,6 +2,7 @@
 //! the version that wrote it said it held, to the revision; again from a snapshot of this version; and as a backup,
 //! restored into a new directory and onto a running node. `released_record` is how these directories are made.
 
+use crate::support::zeros::written;
 use crate::support::{Data, Node, binary};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::{Map, Value, json};
@@ -40,7 +41,7 @@ fn copy_data(from: &Path, to: &Path, copy: fn(&Path, &Path)) {
     for entry in std::fs::read_dir(from).unwrap() {
         let (path, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();
         match name.to_str() {
-            Some("state" | "LOCK") => {}
+            Some("state" | "LOCK" | "root.sock") => {}
             _ if path.is_dir() => copy_data(&path, &to.join(name), copy),
             _ => copy(&path, &to.join(name)),
         }
@@ -84,7 +85,7 @@ impl Release {
             let mut bytes = std::fs::read(from).unwrap();
             if is_segment(from) {
                 assert_eq!(bytes.len() as u64, SEGMENT_BYTES, "{}", from.display());
-                bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+                bytes.truncate(written(&bytes));
             }
             std::fs::write(to, bytes).unwrap();
         });
@@ -253,8 +254,11 @@ async fn a_released_backup_is_restored() {
         let backup = std::fs::read(release.backup()).unwrap();
         let answer = signed(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
-        let (then, now) = (contents["GET /v1/hash"]["revision"].clone(), ask(&node, "GET /v1/hash").await);
-        contents.values_mut().for_each(|answer| renumber(answer, &then, &now["revision"]));
+        let stores = contents.keys().filter(|request| *request == "GET /v1/hash" || request.contains("/namespaces/"));
+        for store in stores.cloned().collect::<Vec<_>>() {
+            let (then, now) = (contents[&store]["revision"].clone(), ask(&node, &store).await);
+            contents.values_mut().for_each(|answer| renumber(answer, &then, &now["revision"]));
+        }
         expect_none(&release, "on a running node", &missing(&node, &contents).await);
         callers_are_known(&node).await;
     }

@@ -70,6 +70,16 @@ const EVERYTHING: &[&str] = &[
     r#"POST /v3/auth/user/grant {"user":"@","role":"@"}"#,
     r#"POST /v3/auth/user/add {"name":"@-gone","password":"x"}"#,
     r#"POST /v3/auth/user/delete {"name":"@-gone"}"#,
+    r#"POST /v1/roles {"name":"@-locks","rules":[{"actions":["lock"],"locks":"@*"}]}"#,
+    r#"POST /v1/tokens {"name":"@-ci","roles":["reader"]}"#,
+    r#"POST /v1/namespaces {"name":"@","max_keys":100,"hosts":["@.example"]}"#,
+    r#"POST /v1/users?ns=@ {"name":"ann","password":"other","roles":["reader"]}"#,
+    "PUT /v1/kv/color?ns=@ blue",
+    "PUT /v1/kv/color?ns=@ green",
+    "POST /v1/revert?ns=@&key=color&to=2",
+    "POST /v1/locks/deploy?ns=@&ttl=300d&owner=ci",
+    r#"POST /v1/namespaces {"name":"@-gone"}"#,
+    "DELETE /v1/namespaces/@-gone?confirm=@-gone",
     "POST /v1/compact?keep_revisions=80",
 ];
 
@@ -100,12 +110,13 @@ fn drop_fleeting(value: &mut Value) {
 }
 
 /// Everything that a node says of what it holds.
-async fn contents(node: &Node) -> Contents {
+async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
     let at = ask(node, "GET /v1/hash").await;
     let compacted = &at["compacted_revision"];
-    let mut requests: Vec<String> = ["hash", "leases", "locks", "semaphores", "elections", "history/hits"]
-        .map(|what| format!("GET /v1/{what}"))
-        .into();
+    let mut requests: Vec<String> =
+        ["hash", "leases", "locks", "semaphores", "elections", "history/hits", "roles", "tokens"]
+            .map(|what| format!("GET /v1/{what}"))
+            .into();
     for prefix in ["", "_tenure/"] {
         requests.push(format!("GET /v1/kv?prefix={prefix}&limit=1000"));
         if *compacted != at["revision"] {
@@ -114,6 +125,10 @@ async fn contents(node: &Node) -> Contents {
     }
     for lease in ask(node, "GET /v1/leases").await["items"].as_array().unwrap() {
         requests.push(format!("GET /v1/leases/{}?keys", lease["id"].as_str().unwrap()));
+    }
+    for namespace in namespaces {
+        requests.push(format!("GET /v1/namespaces/{namespace}"));
+        requests.extend(["history/color", "locks", "users"].map(|what| format!("GET /v1/{what}?ns={namespace}")));
     }
     requests.push("POST /v3/auth/status {}".to_owned());
     for (kind, list) in [("user", "users"), ("role", "roles")] {
@@ -151,13 +166,16 @@ async fn record_what_this_version_writes() {
     assert!(signed(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len() > 1_000);
     fill(&node, "late", "2").await;
     assert!(once(&node).await.status().is_success());
-    let held = contents(&node).await;
+    let held = contents(&node, &["early", "late"]).await;
     let hash = ask(&node, "GET /v1/hash").await["hash"].take();
     let document = signed(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
     assert!(node.stop().await.success());
     release.pack(&data);
     let node = Node::start_with(&restored(&release.backup()), SERVE).await;
-    let sections = json!({"hash": hash, "data": held, "restored": contents(&node).await});
+    let mut from_backup = contents(&node, &["early"]).await;
+    // Tokens are not promised to survive a restore.
+    from_backup.remove("GET /v1/tokens");
+    let sections = json!({"hash": hash, "data": held, "restored": from_backup});
     std::fs::write(release.file("contents.json"), format!("{sections:#}\n")).unwrap();
     std::fs::write(release.file("openapi.yaml"), document).unwrap();
     let flags = json!(released_flags::all(&binary()));

@@ -6,6 +6,7 @@ pub(crate) mod members;
 pub(crate) mod run;
 mod sockets;
 mod spawn;
+pub(crate) mod zeros;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
