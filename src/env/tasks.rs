@@ -1,6 +1,7 @@
 //! The one spawner. Every background task is named, owned here, and ends when the set is stopped.
 
 use super::courtesy::lower_priority;
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
@@ -31,8 +32,12 @@ impl TaskSet {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        // Of one type for all: the runtime's code for a task is compiled once, not for each that there is.
-        let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
+        self.spawn_boxed(name, Box::pin(task));
+    }
+
+    /// Not generic, so that the runtime's code for a task is compiled once. An `async` block inside a generic function
+    /// is a new type for each caller, even if it only holds a box.
+    fn spawn_boxed(&self, name: &'static str, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
         self.tracker.spawn(async move {
             task.await;
             tracing::trace!(task = name, "task ended");
@@ -56,8 +61,10 @@ impl TaskSet {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
-        self.tracker.spawn_blocking(work).await.ok()
+        // The result is boxed for the same reason as in `spawn_boxed`.
+        let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(move || Box::new(work()));
+        let result = self.tracker.spawn_blocking(work).await.ok()?;
+        result.downcast().ok().map(|result| *result)
     }
 
     /// As `blocking`, on a thread of its own and of a low priority, which threads that it starts have for as long as
