@@ -181,7 +181,9 @@ pub(crate) struct Hand(Bytes);
 impl Hand {
     /// Evicts values until the budget is kept, or for as many keys as one batch may take.
     pub(crate) fn sweep(&mut self, values: &Values, index: &Index) {
-        let mut left = SWEEP_KEYS_MAX;
+        // Two turns evict all that can be evicted: the first clears the marks of use, the second takes the values.
+        let two_turns = usize::try_from(2 * index.entries()).unwrap_or(usize::MAX);
+        let mut left = SWEEP_KEYS_MAX.min(two_turns);
         while left > 0 && !values.has_room() {
             let rest = KeyRange { start: self.0.clone(), end: None };
             let mut last = None;
@@ -194,9 +196,6 @@ impl Hand {
                 }
             }
             self.0 = last.filter(|_| values.has_room() || left == 0).map_or_else(Bytes::new, |key| after(key));
-            if last.is_none() && index.entries() == 0 {
-                return;
-            }
         }
     }
 }

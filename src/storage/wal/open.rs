@@ -3,7 +3,7 @@
 //! Nothing is written before the whole log has been read and found good.
 
 use super::index::{LogIndex, Position};
-use super::recover::{Replay, SegmentEnd, decode_header};
+use super::recover::{Replay, SegmentEnd, data_end, decode_header};
 use super::state::{Life, OpenSegment, State, Tail};
 use super::writer::Writer;
 use super::{Missing, Owner, Recovered, Runner, Shared, Threading, Wal, WalError, WalOptions, segment};
@@ -48,9 +48,8 @@ fn read_file(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
     while filled < len {
         let wanted = piece.len().min(len - filled);
         let read = read_fully(file, &mut piece[..wanted], filled as u64)?;
-        if piece[..read].iter().any(|byte| *byte != 0) {
-            bytes[filled..filled + read].copy_from_slice(&piece[..read]);
-        }
+        let written = data_end(&piece[..read], 0);
+        bytes[filled..filled + written].copy_from_slice(&piece[..written]);
         filled += read;
         if read < wanted {
             break;

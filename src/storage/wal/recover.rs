@@ -39,7 +39,7 @@ pub(super) struct Replay {
 const ANYWHERE: Position = Position { segment: u32::MAX, offset: u32::MAX };
 
 /// Where the zeros at the end of `bytes` begin, at or behind `from`.
-fn data_end(bytes: &[u8], from: usize) -> usize {
+pub(super) fn data_end(bytes: &[u8], from: usize) -> usize {
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut end = bytes.len();
     while end > from {
