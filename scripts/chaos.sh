@@ -10,7 +10,7 @@ Builds the tests (and a release binary for the long run), and runs tests/chaos: 
 a table and the verdict of both checkers come at the end. Exit code 1 if any promise was broken, or
 if less happened than was asked for.
 
-  short     each kind of fault at least once, some two minutes; it is also part of `cargo test`
+  short     each kind of fault at least once, some two minutes; it is also part of scripts/test-long.sh
   long      the run that counts: 600,000 operations, 300 faults, 100 leader changes, 30 power cuts
             (some 25 minutes); the default
 

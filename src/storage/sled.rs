@@ -224,6 +224,7 @@ mod tests {
     /// In a process of its own, whose allocator gives back at once what is freed.
     #[cfg(target_env = "gnu")]
     #[test]
+    #[ignore = "slow: scripts/test-long.sh runs it"]
     fn what_was_let_go_is_not_in_memory() {
         let done = std::process::Command::new(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "storage::sled::tests::alone_what_was_let_go_is_not_in_memory"])

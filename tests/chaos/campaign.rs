@@ -11,7 +11,7 @@ use super::op::Answer;
 use super::tenant::Tenant;
 use super::verdict::{judge, one_state};
 use super::witness::Witness;
-use super::{env_number, machine, seed};
+use super::{env_number, machine, seed, size};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
@@ -180,8 +180,8 @@ fn outages(written: &mut [u64], windows: &[Window]) -> (BTreeMap<Fault, Duration
 
 fn campaign(name: &str, enough: Enough) {
     let seed = seed(name);
-    let members = usize::try_from(env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3)).unwrap();
-    let clients = usize::try_from(env_number("TENURE_CHAOS_CLIENTS").unwrap_or(18)).unwrap();
+    let members = env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3);
+    let clients = env_number("TENURE_CHAOS_CLIENTS").unwrap_or(18);
     let pace = Duration::from_millis(env_number("TENURE_CHAOS_PACE_MS").unwrap_or(10));
     // Small snapshots, so that faults also hit their writing, the log's purge and catching up by one.
     let flags = ["--snapshot-bytes=256KiB", "--disk-reserve-bytes=64MiB", "--disk-stall-abort=20s"];
@@ -281,18 +281,17 @@ fn campaign(name: &str, enough: Enough) {
     eprintln!("{name}: PASSED");
 }
 
-/// Each kind of fault once, and more until the time is up.
+/// The short form draws a few kinds of fault. The long one has time for all of them.
 #[test]
 fn faults_break_no_promise() {
     let _machine = machine();
-    let number = |name: &str, or: u64| env_number(name).unwrap_or(or);
     let enough = Enough {
-        seconds: number("TENURE_CHAOS_SECONDS", 90),
-        max_seconds: number("TENURE_CHAOS_MAX_SECONDS", 600),
-        ops: number("TENURE_CHAOS_OPS", 3_000),
-        faults: number("TENURE_CHAOS_FAULTS", 15),
-        leaders: number("TENURE_CHAOS_LEADERS", 4),
-        cuts: number("TENURE_CHAOS_CUTS", 2),
+        seconds: size("TENURE_CHAOS_SECONDS", 12, 90),
+        max_seconds: env_number("TENURE_CHAOS_MAX_SECONDS").unwrap_or(600),
+        ops: size("TENURE_CHAOS_OPS", 500, 3_000),
+        faults: size("TENURE_CHAOS_FAULTS", 5, 15),
+        leaders: size("TENURE_CHAOS_LEADERS", 1, 4),
+        cuts: size("TENURE_CHAOS_CUTS", 0, 2),
     };
     campaign("chaos", enough);
 }

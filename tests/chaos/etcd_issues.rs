@@ -31,6 +31,7 @@ fn transfer(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn issue_13766_what_is_applied_and_what_is_stored_never_part() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
@@ -70,6 +71,7 @@ fn issue_14370_a_single_member_keeps_what_it_has_answered() {
 
 /// Snapshots are installed while history is compacted and the state is rewritten below them.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn issues_14685_and_20271_a_snapshot_installed_amid_maintenance_is_whole() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
@@ -100,6 +102,7 @@ fn issues_14685_and_20271_a_snapshot_installed_amid_maintenance_is_whole() {
 
 /// A second snapshot is on its way before the first has been installed.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
@@ -125,6 +128,7 @@ fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
 
 /// A read must not be answered by a barrier from before the election that it waited through.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -200,6 +204,7 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
 /// A leader that stood still takes nothing for ended that others have kept alive meanwhile, and renews
 /// nothing by itself.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lease() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -252,6 +257,7 @@ fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lea
 
 /// openraft #2080: two members that do not hear each other, but a third, go on.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_partial_partition_does_not_stop_the_cluster() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);

@@ -143,6 +143,7 @@ fn percentile_99(times: &mut [Duration]) -> Duration {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn writes_go_on_soon_after_the_leader_is_killed() {
     let _machine = machine();
     let kills = env_number("TENURE_KILLS").unwrap_or(5);
@@ -173,6 +174,7 @@ fn writes_go_on_soon_after_the_leader_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_planned_hand_over_fails_no_request_and_is_hardly_felt() {
     let _machine = machine();
     let rounds = env_number("TENURE_HAND_OVERS").unwrap_or(9);
@@ -202,6 +204,7 @@ fn a_planned_hand_over_fails_no_request_and_is_hardly_felt() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_rolling_restart_under_load_fails_no_write() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -233,6 +236,7 @@ fn a_rolling_restart_under_load_fails_no_write() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn full_load_brings_no_election() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -311,6 +315,7 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
 /// The first batch of a cluster comes while its leader can ask nobody else for the time. If it began its term
 /// without, the next leader's would step from then to today, and requests must not be so much older for that.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_repetition_is_known_though_the_first_term_began_in_a_standstill() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);

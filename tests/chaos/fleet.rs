@@ -5,14 +5,16 @@
 use super::eventually;
 use super::http::{Client, Response};
 use super::mount::Mount;
+use super::ports::free_port;
 use super::proxy::{Door, MEMBERS_MAX, Net, listen};
+use super::skip::find_faketime;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::File;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -75,25 +77,6 @@ pub(crate) struct Fleet {
     scratch: TempDir,
 }
 
-/// A port that nobody listens on now, below those that the system gives out by itself.
-fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let step = std::process::id() * 41 + NEXT.fetch_add(1, Ordering::SeqCst);
-        let port = u16::try_from(12_000 + step % 18_000).unwrap();
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
-        }
-    }
-}
-
-/// The library that moves a process's clock.
-fn faketime() -> Option<PathBuf> {
-    let homes = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
-    let homes = homes.chain(["/usr/lib".into(), "/usr/lib64".into(), "/usr/local/lib".into()]);
-    homes.map(|home| home.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists())
-}
-
 pub(crate) fn binary() -> PathBuf {
     std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
@@ -113,10 +96,10 @@ impl Fleet {
     /// The same for a campaign: with clocks that can be stepped, too.
     pub(crate) fn start_with_everything(count: usize, flags: &[&str]) -> Self {
         let wanted = std::env::var("TENURE_CHAOS_ONLY").map_or(true, |only| only.contains("Clock"));
-        if wanted && faketime().is_none() {
-            super::skipped("stepped clocks", "there is no libfaketime");
+        if wanted && find_faketime().is_none() {
+            super::skipped("stepped clocks", "libfaketime is not installed");
         }
-        Self::start_as(binary(), count, flags, true, faketime().is_some())
+        Self::start_as(binary(), count, flags, true, find_faketime().is_some())
     }
 
     fn start_as(binary: PathBuf, count: usize, flags: &[&str], with_disks: bool, with_clocks: bool) -> Self {
@@ -175,7 +158,7 @@ impl Fleet {
         };
         self.outputs.push(output.clone());
         let clock = self.scratch.path().join(format!("n{number}.clock"));
-        let clock = faketime().filter(|_| self.with_clocks).map(|_| clock);
+        let clock = find_faketime().filter(|_| self.with_clocks).map(|_| clock);
         if let Some(clock) = &clock {
             std::fs::write(clock, "+0").expect("the clock's file");
         }
@@ -503,7 +486,7 @@ impl Fleet {
 fn launch(binary: &Path, member: &mut Member, flags: &[String]) {
     let output = File::options().create(true).append(true).open(&member.output).expect("the output file");
     let mut command = Command::new(binary);
-    if let (Some(clock), Some(library)) = (&member.clock, faketime()) {
+    if let (Some(clock), Some(library)) = (&member.clock, find_faketime()) {
         // Only the wall clock; monotonic time goes on as it does.
         command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
         command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");

@@ -4,6 +4,7 @@
 
 use super::fleet::Fleet;
 use super::machine;
+use super::zeros::written;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,11 +15,6 @@ fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
     files.sort();
     files
-}
-
-/// Where the zeros of a preallocated file begin.
-fn written(bytes: &[u8]) -> usize {
-    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 fn flip_middle(path: &Path) {
@@ -68,6 +64,7 @@ fn a_member_that_lost_its_disk_does_not_come_back_under_its_name() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -103,6 +100,7 @@ fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_log_lost_while_the_rest_is_kept_is_refused() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
@@ -123,6 +121,7 @@ fn a_log_lost_while_the_rest_is_kept_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_log_damaged_in_the_middle_is_refused_and_the_member_replaced() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -137,6 +136,7 @@ fn a_log_damaged_in_the_middle_is_refused_and_the_member_replaced() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_torn_end_of_the_log_is_cut_and_made_up_for_by_the_others() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);
@@ -156,6 +156,7 @@ fn a_torn_end_of_the_log_is_cut_and_made_up_for_by_the_others() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_damaged_snapshot_falls_back_to_the_older_and_two_to_the_others() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
@@ -192,6 +193,7 @@ fn garble(dir: &Path) -> usize {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_lost_or_damaged_state_is_built_anew() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=64KiB"], false);
@@ -215,6 +217,7 @@ fn a_lost_or_damaged_state_is_built_anew() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_restart_of_all_founds_no_second_cluster() {
     let _machine = machine();
     let mut fleet = Fleet::start(3, &[], false);

@@ -1,10 +1,10 @@
 //! The promises of a cluster under faults, with real processes: kills, pauses, partitions, power cuts,
 //! stuck and full disks, changes of the membership; histories judged by two independent checkers.
 //!
-//! `campaign` is the run of a few minutes that belongs to every change; `scripts/chaos.sh` makes the
-//! long one of it. What cannot run here prints `SKIPPED` and why; `TENURE_FAULTS_REQUIRED=1` makes that
-//! a failure. `TENURE_SEED=…` repeats the choices, not the timing. Tests here run one after the other:
-//! each has the machine to itself.
+//! `cargo test` runs a short `campaign` and a few scenarios. `scripts/test-long.sh` runs all of them,
+//! and `scripts/chaos.sh` a much longer campaign. What cannot run here prints `SKIPPED` and why;
+//! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the choices, not the timing.
+//! Tests here run one after the other: each has the machine to itself.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -33,40 +33,31 @@ mod mount;
 mod nemesis;
 #[path = "../support/op.rs"]
 mod op;
+#[path = "../support/ports.rs"]
+mod ports;
 mod proxy;
+#[path = "../support/settings.rs"]
+mod settings;
+#[path = "../support/skip.rs"]
+mod skip;
 #[path = "../support/sockets.rs"]
 mod sockets;
 mod tenant;
 mod upgrade;
 mod verdict;
 mod witness;
+#[path = "../support/zeros.rs"]
+mod zeros;
 
+use settings::{env_number, seed, size};
+use skip::skipped;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// The machine, for one test at a time.
 fn machine() -> MutexGuard<'static, ()> {
     static MACHINE: Mutex<()> = Mutex::new(());
     MACHINE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The run's seed: `TENURE_SEED`, else from the clock. Printed, so that a failure can be repeated.
-fn seed(test: &str) -> u64 {
-    let fresh = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |now| u64::from(now.subsec_nanos()));
-    let seed = env_number("TENURE_SEED").unwrap_or_else(fresh);
-    eprintln!("{test}: TENURE_SEED={seed}");
-    seed
-}
-
-fn env_number(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
-
-/// Says what does not run; a failure where faults are required to run.
-fn skipped(what: &str, why: &str) {
-    eprintln!("SKIPPED {what}: {why}");
-    assert!(std::env::var_os("TENURE_FAULTS_REQUIRED").is_none(), "SKIPPED {what}, which is required here: {why}");
 }
 
 /// Waits until `done` gives a value; panics after `within`.

@@ -3,7 +3,7 @@
 //! repeats a request until it is answered gets it done once, a lease that is renewed stays, and no member ever has
 //! another state than the others.
 //!
-//! `TENURE_RELEASED` names the released binary.
+//! `TENURE_RELEASED` lists the released binaries, separated by colons. The test upgrades from each of them.
 
 use super::act::{Manner, perform};
 use super::fleet::{Fleet, View, binary};
@@ -13,10 +13,12 @@ use super::op::{Action, Answer, Op};
 use super::verdict::{judge, one_state};
 use super::witness::Witness;
 use super::{eventually, machine, seed};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use tenure::service::FEATURE_LEVEL_MAX;
 
 /// Long enough for the members to compare their states, which they do every two seconds.
 const PHASE: Duration = Duration::from_millis(2_500);
@@ -24,8 +26,8 @@ const WELL_WITHIN: Duration = Duration::from_secs(30);
 const CALL: Duration = Duration::from_secs(4);
 /// Nobody who asks one member after the other waits longer for an answer.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
-/// What the leader raises the cluster to once all members are of this version.
-const FEATURE_LEVEL: u64 = 3;
+/// The feature level that brought namespaces, and TLS between members.
+const NAMESPACES_LEVEL: u64 = 3;
 
 /// What a client does until it is told to stop; it does not give up.
 type Work = fn(&View, &Load, &AtomicBool) -> Vec<Op>;
@@ -87,35 +89,48 @@ fn go_on(load: &Load, when: &str) {
     assert!(load.written() > before + 50, "hardly anything is written {when}");
 }
 
-/// They raise it by themselves.
+fn feature_level(fleet: &Fleet, slot: usize) -> Option<u64> {
+    fleet.json(slot, "/v1/status")?["feature_level"].as_u64()
+}
+
+/// The leader raises the level by itself once all members run this version.
 fn await_feature_level(fleet: &Fleet) {
     for slot in 0..fleet.count() {
         eventually("the feature level rises", WELL_WITHIN, || {
-            let level = fleet.json(slot, "/v1/status")?["feature_level"].as_u64()?;
-            (level >= FEATURE_LEVEL).then_some(())
+            (feature_level(fleet, slot)? == u64::from(FEATURE_LEVEL_MAX)).then_some(())
         });
     }
 }
 
-/// The status that it is answered with.
-fn make_namespace(fleet: &Fleet, slot: usize) -> Option<u16> {
-    let made = Client::new(fleet.view.address(slot), CALL).request("POST", "/v1/namespaces", &[], br#"{"name":"a"}"#);
+/// Returns the status of the answer.
+fn make_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
+    let body = format!(r#"{{"name":"{name}"}}"#);
+    let made = fleet.client(slot, CALL).request("POST", "/v1/namespaces", &[], body.as_bytes());
     made.ok().map(|answer| answer.status)
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_released_cluster_is_upgraded_and_nobody_notices() {
     let Some(released) = std::env::var_os("TENURE_RELEASED") else {
         return super::skipped("the upgrade", "TENURE_RELEASED names no released binary");
     };
     let _machine = machine();
-    let (seed, begun) = (seed("upgrade"), Instant::now());
-    let mut fleet = Fleet::start_of(released.into(), 3);
+    std::env::split_paths(&released).for_each(upgrade_from);
+}
+
+fn upgrade_from(released: PathBuf) {
+    let (seed, begun) = (seed(&format!("upgrade from {}", released.display())), Instant::now());
+    let mut fleet = Fleet::start_of(released, 3);
     let load = Arc::new(Load::start(&fleet.view, 9, Duration::from_millis(20), seed));
     let witness = Witness::start(&fleet.view);
     let stopping = Arc::new(AtomicBool::new(false));
     let clients = [steadfast(&fleet.view, &load, &stopping, count), steadfast(&fleet.view, &load, &stopping, renew)];
     go_on(&load, "with the released version");
+    let status = eventually("a member tells its status", WELL_WITHIN, || fleet.json(0, "/v1/status"));
+    // 0.1.0 does not report its level.
+    let released_level = status["feature_level_max"].as_u64().unwrap_or(NAMESPACES_LEVEL - 1);
+    let is_before_namespaces = released_level < NAMESPACES_LEVEL;
 
     fleet.binary = binary();
     let leader = fleet.leader().0;
@@ -131,15 +146,22 @@ fn a_released_cluster_is_upgraded_and_nobody_notices() {
             eventually("the newer one leads", WELL_WITHIN, || {
                 fleet.ask(first, "POST", &target, CALL).filter(|answer| answer.status == 200)
             });
-            assert_eq!(make_namespace(&fleet, first), Some(400), "while others can't follow");
+            let expected = if is_before_namespaces { 400 } else { 201 };
+            assert_eq!(make_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
             go_on(&load, "with a newer leader");
+            let level = eventually("the feature level is known", WELL_WITHIN, || feature_level(&fleet, first));
+            assert!(level <= released_level, "raised to {level} before all members support it");
         }
     }
     await_feature_level(&fleet);
-    eventually("there can be namespaces", WELL_WITHIN, || (make_namespace(&fleet, first)? == 201).then_some(()));
-    eventually("all are known by their keys, and speak TLS", WELL_WITHIN, || {
-        (fleet.count_said("the others know this member by its key from now on") == 3).then_some(())
+    eventually("there can be namespaces", WELL_WITHIN, || {
+        (make_namespace(&fleet, first, "after")? == 201).then_some(())
     });
+    if is_before_namespaces {
+        eventually("all are known by their keys, and speak TLS", WELL_WITHIN, || {
+            (fleet.count_said("the others know this member by its key from now on") == 3).then_some(())
+        });
+    }
     go_on(&load, "with all replaced");
 
     stopping.store(true, Ordering::SeqCst);

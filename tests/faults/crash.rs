@@ -7,8 +7,6 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
 
-const KILLS: u64 = 100;
-
 #[test]
 fn kills_lose_and_invent_nothing() {
     let seed = super::seed("crash");
@@ -18,7 +16,7 @@ fn kills_lose_and_invent_nothing() {
     let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=128KiB"]);
     let mut campaign = Campaign::new(setup, seed);
     let mut server = campaign.setup.start();
-    for _ in 0..super::env_number("TENURE_FAULT_KILLS").unwrap_or(KILLS) {
+    for _ in 0..super::size("TENURE_FAULT_KILLS", 15, 100) {
         let delay = Duration::from_millis(rng.random_range(1..=400));
         let ops = campaign.fault(server, |server, _| {
             std::thread::sleep(delay);

@@ -21,7 +21,7 @@ fn flip(path: &Path, at: usize) {
 
 /// Where the zeros of a preallocated file begin.
 fn written(path: &Path) -> usize {
-    std::fs::read(path).unwrap().iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+    super::zeros::written(&std::fs::read(path).unwrap())
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! `TENURE_FUZZ_S` is the time each of the two tests takes.
 
 use super::server::Setup;
-use super::{env_number, seed};
+use super::{seed, size};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng, seq::IndexedRandom};
@@ -26,7 +26,6 @@ use tenure::storage::simdisk::SimDisk;
 use tenure::storage::snapshot::{SnapshotMeta, SnapshotStore, verify_file};
 use tenure::storage::wal::{self, Wal, WalEntry, WalOptions};
 
-const SECONDS: u64 = 12;
 const CORPUS: usize = 12;
 /// What a run may add to the process's address space, inputs being at most some 100 KiB.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
@@ -304,8 +303,12 @@ fn address_space_peak() -> u64 {
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10
 }
 
+/// A slow machine runs past the time limit until it has tried this many.
+const INPUTS_MIN: usize = 100;
+const REQUESTS_MIN: usize = 400;
+
 fn for_seconds(share: u64) -> Duration {
-    Duration::from_millis(env_number("TENURE_FUZZ_S").unwrap_or(SECONDS) * 1000 / share)
+    Duration::from_millis(size("TENURE_FUZZ_S", 3, 12) * 1000 / share)
 }
 
 fn fuzz(target: &Target, rng: &mut StdRng) {
@@ -314,7 +317,7 @@ fn fuzz(target: &Target, rng: &mut StdRng) {
     let before = address_space_peak();
     let deadline = Instant::now() + for_seconds(TARGETS.len() as u64);
     let mut runs = 0;
-    while Instant::now() < deadline {
+    while runs < INPUTS_MIN || Instant::now() < deadline {
         let mut input = match rng.random_range(0..10) {
             0 => bytes(rng, 4_000),
             _ => corpus.choose(rng).expect("not empty").clone(),
@@ -329,7 +332,6 @@ fn fuzz(target: &Target, rng: &mut StdRng) {
         runs += 1;
     }
     eprintln!("fuzz: {}: {runs} inputs", target.name);
-    assert!(runs > 50, "{}: only {runs} inputs: the run is void", target.name);
 }
 
 /// In a process of its own: other tests must not count towards its memory.
@@ -448,7 +450,7 @@ fn requests_of_any_shape_are_answered() {
     let cursor = page["next"].as_str().expect("a cursor").to_owned();
     let deadline = Instant::now() + for_seconds(1);
     let (mut sent, mut fine) = (0, 0);
-    while Instant::now() < deadline {
+    while sent < REQUESTS_MIN || Instant::now() < deadline {
         let request = malformed(&mut rng, &cursor);
         let status = send_raw(&setup, &request);
         let shown = || String::from_utf8_lossy(&request).into_owned();
@@ -461,7 +463,7 @@ fn requests_of_any_shape_are_answered() {
     let output = setup.output();
     assert!(!output.contains("panicked"), "a handler panicked:\n{output}");
     let answer = client.request("PUT", "/v1/kv/after", &[], b"x").expect("an answer");
-    assert!(answer.status < 300 && sent > 200, "only {sent} requests were sent: the run is void");
+    assert!(answer.status < 300, "it takes no write afterwards");
     assert!(fine * 10 > sent, "too few requests were sound enough to reach anything");
     server.stop();
 }

@@ -28,34 +28,25 @@ mod linear;
 mod mount;
 #[path = "../support/op.rs"]
 mod op;
+#[path = "../support/ports.rs"]
+mod ports;
 mod powercut;
 mod refusal;
 mod self_test;
 mod server;
+#[path = "../support/settings.rs"]
+mod settings;
+#[path = "../support/skip.rs"]
+mod skip;
 mod stall;
 mod strace;
 mod workload;
+#[path = "../support/zeros.rs"]
+mod zeros;
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-/// The run's seed: `TENURE_SEED`, else from the clock. Printed, so that a failure can be repeated.
-fn seed(test: &str) -> u64 {
-    let fresh = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |now| u64::from(now.subsec_nanos()));
-    let seed = env_number("TENURE_SEED").unwrap_or_else(fresh);
-    eprintln!("{test}: TENURE_SEED={seed}");
-    seed
-}
-
-fn env_number(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
-
-/// Says that a test did not run; a failure where faults are required to run.
-fn skipped(test: &str, why: &str) {
-    eprintln!("SKIPPED {test}: {why}");
-    assert!(std::env::var_os("TENURE_FAULTS_REQUIRED").is_none(), "SKIPPED {test}, which is required here: {why}");
-}
+use settings::{seed, size};
+use skip::skipped;
+use std::time::{Duration, Instant};
 
 /// Waits until `done` gives a value; panics after `within`.
 fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {

@@ -6,9 +6,10 @@ use super::mount::Mount;
 use super::server::Setup;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-const CUTS: u64 = 50;
 const DISK_BYTES: u64 = 1 << 30;
 
 #[test]
@@ -23,7 +24,7 @@ fn power_cuts_lose_no_acknowledged_write() {
     let setup = Setup::new(&mount.path().join("data"), mount.scratch(), &flags);
     let mut campaign = Campaign::new(setup, seed);
     let mut server = Some(campaign.setup.start());
-    for _ in 0..super::env_number("TENURE_FAULT_CUTS").unwrap_or(CUTS) {
+    for _ in 0..super::size("TENURE_FAULT_CUTS", 8, 50) {
         let delay = Duration::from_millis(rng.random_range(5..=400));
         let running = server.take().expect("a member is running");
         let ops = campaign.fault(running, |server, answered| {
@@ -45,7 +46,6 @@ fn power_cuts_lose_no_acknowledged_write() {
 
 #[test]
 fn a_cut_loses_what_was_not_synced_and_keeps_what_was() {
-    use std::io::Write;
     let mut mount = match Mount::new(64 << 20) {
         Ok(mount) => mount,
         Err(why) => return super::skipped("mount", &why),
@@ -63,4 +63,25 @@ fn a_cut_loses_what_was_not_synced_and_keeps_what_was() {
     mount.power_on().unwrap();
     assert_eq!(std::fs::read(&synced).unwrap(), b"kept");
     assert!(std::fs::read(&unsynced).unwrap_or_default().is_empty());
+}
+
+/// Containers, `ip netns exec` and systemd services create mount namespaces at any time.
+#[test]
+fn the_disk_comes_back_while_another_mount_namespace_holds_it() {
+    let mut mount = match Mount::new(64 << 20) {
+        Ok(mount) => mount,
+        Err(why) => return super::skipped("mount", &why),
+    };
+    // It prints a line once the namespace exists, and ends when its input is closed.
+    let mut holder = Command::new("unshare");
+    holder.args(["--mount", "sh", "-c", "echo; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut holder = holder.spawn().expect("unshare comes with mount");
+    if holder.stdout.take().unwrap().read_exact(&mut [0]).is_ok() {
+        mount.cut().unwrap();
+        mount.power_on().unwrap();
+        std::fs::write(mount.path().join("after"), b"x").expect("the disk takes writes again");
+    } else {
+        super::skipped("mount namespaces", "unshare cannot create one here");
+    }
+    holder.wait().unwrap();
 }

@@ -1,9 +1,10 @@
 //! The real binary as a child process: start, ready, kill, pause, stop; its output kept for reports.
 
 use super::http::Client;
+use super::ports::free_port;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -23,12 +24,11 @@ pub(crate) struct Setup {
 impl Setup {
     /// A member whose data is in `data_dir` and whose output goes to a file in `scratch`.
     pub(crate) fn new(data_dir: &Path, scratch: &Path, flags: &[&str]) -> Self {
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
         let mut all = vec!["--auto-compact=off".to_owned(), "--log-format=text".to_owned()];
         all.extend(flags.iter().map(|flag| (*flag).to_owned()));
         Self {
             data_dir: data_dir.to_owned(),
-            address: free.expect("a free port"),
+            address: (Ipv4Addr::LOCALHOST, free_port()).into(),
             flags: all,
             output: scratch.join("output.log"),
         }

@@ -2,6 +2,7 @@
 
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::run::tenure;
+use crate::support::settings::short_or_long;
 use crate::support::{Data, Node, eventually};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -21,11 +22,22 @@ fn keys(node: &Node, at: Option<&str>) -> Keys {
     entries.filter_map(|entry| Some((text(&entry, "key")?, text(&entry, "value")?))).collect()
 }
 
-/// The time, which has passed for the log, too, when this returns: its clock may be a millisecond behind.
-async fn now() -> String {
-    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-    tokio::time::sleep(Duration::from_millis(5)).await;
-    now
+/// Returns a log time that is later than all writes so far, and earlier than all that follow.
+///
+/// Backups and history use log time. It only approaches the wall clock, so the test's own clock cannot stand in for it.
+pub(crate) async fn mark_moment(client: &Client) -> String {
+    eventually("history has times, which a new cluster turns on by itself", LONG, async || {
+        let status: Value = client.answer("GET", "/v1/status", "").await.json().await.unwrap();
+        status["feature_level"].as_u64() >= Some(3)
+    })
+    .await;
+    let next_millisecond = || tokio::time::sleep(Duration::from_millis(3));
+    assert_eq!(client.put("moment", "").await, Outcome::Done);
+    next_millisecond().await;
+    assert!(client.answer("DELETE", "/v1/kv/moment", "").await.status().is_success());
+    next_millisecond().await;
+    let history: Value = client.answer("GET", "/v1/history/moment?limit=1", "").await.json().await.unwrap();
+    history["items"][0]["at"].as_str().expect("the time of the deletion").to_owned()
 }
 
 /// What a fresh member holds that is started on a restored directory.
@@ -58,6 +70,8 @@ async fn any_moment_comes_back_as_history_tells_it() {
     let from = backups.path().join("made").display().to_string();
     let mut node = Node::start_with(&Data::fresh(), &["--backup-to", &format!("file://{from}")]).await;
     let client = Client::of(&node.url());
+    // No moment before the first image can be restored.
+    is_up_to_date(&from, &mark_moment(&client).await).await;
     let mut moments = Vec::new();
     for round in 0..12 {
         for key in 0..5 {
@@ -65,7 +79,7 @@ async fn any_moment_comes_back_as_history_tells_it() {
         }
         let gone = client.answer("DELETE", &format!("/v1/kv/app/{}", round % 9), "").await;
         assert!(gone.status().is_success());
-        moments.push(now().await);
+        moments.push(mark_moment(&client).await);
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
     let mut told = Vec::new();
@@ -73,8 +87,7 @@ async fn any_moment_comes_back_as_history_tells_it() {
         told.push(keys(&node, Some(at)));
     }
     client.put("last", "one").await;
-    let last = now().await;
-    client.put("after", "last").await;
+    let last = mark_moment(&client).await;
     is_up_to_date(&from, &last).await;
     node.kill();
     for (at, told) in moments.iter().zip(&told).step_by(4) {
@@ -92,6 +105,7 @@ async fn any_moment_comes_back_as_history_tells_it() {
 /// The leader dies while clients write, and a few seconds later all disks are lost: a second of what was answered is gone
 /// at most.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn losing_all_disks_costs_a_second_of_writes() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().display().to_string();
@@ -99,7 +113,7 @@ async fn losing_all_disks_costs_a_second_of_writes() {
     let leader = cluster.leader().await;
     let client = cluster.client((leader + 1) % 3);
     client.put("first", "1").await;
-    is_up_to_date(&from, &now().await[..10]).await;
+    is_up_to_date(&from, &mark_moment(&client).await).await;
     let (mut answered, begun) = (Vec::new(), SystemTime::now());
     let mut is_led = true;
     while begun.elapsed().unwrap() < Duration::from_secs(8) {
@@ -130,12 +144,12 @@ async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
     let node = Node::start_with(&Data::fresh(), &["--backup-to", &from, "--backup-key-file", &key]).await;
     let client = Client::of(&node.url());
     let run = |arguments: &[&str]| tenure(&node.url(), arguments).exits(0);
-    is_up_to_date(&from, &now().await[..10]).await;
+    is_up_to_date(&from, &mark_moment(&client).await).await;
     run(&["namespace", "create", "team"]);
     run(&["--ns", "team", "put", "color", "blue"]);
     run(&["put", "color", "red"]);
     run(&["put", "other", "1"]);
-    let then = now().await;
+    let then = mark_moment(&client).await;
     run(&["--ns", "team", "put", "color", "green"]);
     run(&["put", "color", "yellow"]);
     run(&["put", "other", "2"]);
@@ -153,15 +167,14 @@ async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
     };
     assert_eq!(keys(&node, None), held("2"));
     run(&["put", "color", "yellow"]);
-    let replaced = now().await;
+    let replaced = mark_moment(&client).await;
     run(&[&back[..], &["tenure"]].concat());
     assert_eq!(keys(&node, None), held("1"));
     // What follows is in the backup, too, once there is an image of the state from outside.
     has(&from, "from", &replaced).await;
     run(&["put", "color", "white"]);
-    let after = now().await;
     run(&["put", "color", "black"]);
-    is_up_to_date(&from, &after).await;
+    is_up_to_date(&from, &mark_moment(&client).await).await;
     let data = Data::fresh();
     let dir = data.path().display().to_string();
     tenure("", &["restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).exits(0);
@@ -182,7 +195,7 @@ async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
     let settings = ["--backup-to", &from, "--snapshot-bytes", "8KiB", "--backup-every", "60s"];
     let data = Data::fresh();
     let mut written = Keys::new();
-    for round in 0..12_u64 {
+    for round in (0..12_u64).step_by(short_or_long(3, 1)) {
         let mut node = Node::start_with(&data, &settings).await;
         let client = Client::of(&node.url());
         let ends = SystemTime::now() + Duration::from_millis(30 + 67 * round);
@@ -196,8 +209,7 @@ async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
     let node = Node::start_with(&data, &settings).await;
     let client = Client::of(&node.url());
     client.put("last", "1").await;
-    let last = now().await;
-    client.put("after", "last").await;
+    let last = mark_moment(&client).await;
     is_up_to_date(&from, &last).await;
     let found = restored(&from, &[]).await;
     let missing = written.iter().filter(|(key, value)| found.get(*key) != Some(value)).count();

@@ -1,5 +1,6 @@
 //! Backups to a real S3 server on this host, which is slow, fails, breaks off and loses its bucket.
 
+use crate::backups::mark_moment;
 use crate::support::members::Client;
 use crate::support::run::Ran;
 use crate::support::{Data, Node, eventually};
@@ -111,8 +112,8 @@ impl Store {
     }
 
     /// Until what was written before the call can be restored.
-    async fn holds_all(&self, what: &str) {
-        let now = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    async fn holds_all(&self, client: &Client, what: &str) {
+        let now = mark_moment(client).await;
         eventually(what, LONG, async || {
             let lines = self.tenure(&["backup", "status", "-o", "ndjson"]).out;
             let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -123,6 +124,7 @@ impl Store {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn backups_go_on_whatever_the_store_does_and_catch_up() {
     let store = Store::start().await;
     let variables = store.variables().map(|(name, value)| format!("{name}='{value}'")).join(" ");
@@ -132,15 +134,12 @@ async fn backups_go_on_whatever_the_store_does_and_catch_up() {
     let mut write = async || {
         written += 1;
         client.put(&format!("k{written}"), "v").await;
-        // The log's newest entry tells the time up to which all is there.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-        client.put("newest", &written.to_string()).await;
     };
     write().await;
     for mood in [Mood::Well, Mood::Slow, Mood::Failing, Mood::Breaking] {
         store.is(mood);
         write().await;
-        let holds = store.holds_all("the backup goes on");
+        let holds = store.holds_all(&client, "the backup goes on");
         let (_, ()) = tokio::join!(holds, async {
             for _ in 0..20 {
                 write().await;
@@ -163,16 +162,13 @@ async fn backups_go_on_whatever_the_store_does_and_catch_up() {
     for _ in 0..40 {
         client.put("long", &long).await;
     }
-    let meanwhile = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    let meanwhile = mark_moment(&client).await;
     for _ in 0..40 {
         client.put("long", &long).await;
     }
     store.is(Mood::Well);
-    let holds = store.holds_all("the backup catches up");
-    tokio::join!(holds, async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        write().await;
-    });
+    write().await;
+    store.holds_all(&client, "the backup catches up").await;
     eventually("the alarm is over", LONG, async || !has_alarm().await).await;
     let data = Data::fresh();
     let dir = data.path().display().to_string();

@@ -2,6 +2,8 @@
 //! binary. What a terminal would change is tested beside the code; here nothing is a terminal.
 
 use crate::support;
+use crate::support::ports::free_port;
+use crate::support::skip::is_skipped_without;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::fs;
@@ -116,11 +118,6 @@ fn finish(command: &mut Command, input: &[u8]) -> Ran {
         stdout: output.stdout,
         stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
-}
-
-/// A free port; somebody else could take it before we do, which fails the test and nothing else.
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 #[test]
@@ -683,8 +680,8 @@ impl Member {
     }
 
     fn terminate(mut self) -> Option<i32> {
-        let pid = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
+        let pid = rustix::process::Pid::from_child(&self.process);
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
         self.process.wait().unwrap().code()
     }
 }
@@ -883,6 +880,9 @@ fn a_refused_caller_exits_with_6() {
 /// The printed line does what the command would have done.
 #[test]
 fn curl_lines_do_the_same() {
+    if is_skipped_without("curl", "the lines that --curl prints") {
+        return;
+    }
     let server = support::server();
     let shell = Shell::on(&server.url());
     let curl = |args: &[&str]| {
@@ -951,6 +951,7 @@ fn the_program_tells_about_itself() {
 
 /// The same loads through each door; ranges and counts are what they say, or are counted as errors.
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn bench_goes_through_every_door() {
     let server = support::server();
     let shell = Shell::on(&server.url());
@@ -987,6 +988,7 @@ fn bench_goes_through_every_door() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn bench_reports_rates_latency_and_cost() {
     let server = support::server();
     let shell = Shell::on(&server.url());

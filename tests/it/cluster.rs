@@ -97,7 +97,7 @@ async fn any_member_answers_everything_and_all_end_with_one_hash() {
         }
     }
     let writes = Load::start(&cluster, &[0, 0, 1, 1, 2, 2], "load");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    writes.has_done(100).await;
     let writes = writes.end().await;
     let (done, unknown, refused) = count(&writes);
     assert!(done > 50 && unknown == 0 && refused == 0, "{done} done, {unknown} unknown, {refused} refused");
@@ -122,9 +122,9 @@ async fn the_others_go_on_when_the_leader_is_killed() {
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
     let load = Load::start(&cluster, &others, "killed");
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    load.has_done(20).await;
     cluster.kill(leader);
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    load.has_done(load.done.load(Ordering::SeqCst) + 20).await;
     let writes = load.end().await;
     let (done, unknown, refused) = count(&writes);
     assert!(done > 20, "{done} done, {unknown} unknown, {refused} refused");
@@ -160,6 +160,7 @@ async fn a_planned_stop_of_the_leader_fails_no_write_of_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_planned_stop_leaves_no_write_in_doubt_that_the_stopping_member_answers() {
     const WRITERS: usize = 8;
     let mut cluster = Cluster::start(3, &[]).await;
@@ -316,7 +317,7 @@ async fn one_member_grows_to_three_without_a_failed_write_and_shrinks_again() {
         let answer = cluster.client(0).answer("POST", &promoted, "").await;
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());
     }
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    load.has_done(load.done.load(Ordering::SeqCst) + 51).await;
     let writes = load.end().await;
     let failed: Vec<_> = writes.iter().filter(|(_, outcome, _)| *outcome != Outcome::Done).collect();
     assert!(failed.is_empty() && writes.len() > 50, "{failed:?} of {}", writes.len());

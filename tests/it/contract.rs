@@ -5,9 +5,10 @@
 //! the server's code.
 
 use jsonschema::{Draft, Validator};
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// Headers of HTTP itself, which the document does not speak of.
 const OF_HTTP: &[&str] = &["content-type", "content-length", "date", "connection", "transfer-encoding", "vary"];
@@ -19,6 +20,8 @@ pub(crate) static CONTRACT: LazyLock<Contract> = LazyLock::new(|| Contract::read
 #[derive(Debug)]
 pub(crate) struct Contract {
     document: Value,
+    /// Compiled schemas, by their text.
+    validators: Mutex<BTreeMap<String, Arc<Validator>>>,
     pub(crate) operations: Vec<Operation>,
 }
 
@@ -65,7 +68,7 @@ impl Answer {
 impl Contract {
     pub(crate) fn read(text: &str) -> Self {
         let document: Value = serde_saphyr::from_str(text).expect("openapi.yaml is YAML");
-        let mut contract = Self { document, operations: Vec::new() };
+        let mut contract = Self { document, validators: Mutex::default(), operations: Vec::new() };
         let paths = contract.document["paths"].as_object().expect("paths").clone();
         for (path, item) in &paths {
             let shared = item.get("parameters");
@@ -116,12 +119,32 @@ impl Contract {
         }
     }
 
-    /// The schema as a document of its own: its references lead into our components.
-    pub(crate) fn validator(&self, schema: &Value) -> Validator {
-        let schemas = json!({ "schemas": self.document["components"]["schemas"] });
-        let rooted = json!({ "allOf": [schema], "components": schemas });
-        let options = jsonschema::options().with_draft(Draft::Draft202012).offline();
-        options.build(&rooted).unwrap_or_else(|error| panic!("not a schema: {error}\n{schema}"))
+    /// Compiles a schema whose references lead into our components. That is slow, so each is compiled once.
+    pub(crate) fn validator(&self, schema: &Value) -> Arc<Validator> {
+        let compile = || {
+            let mut schemas = Map::new();
+            self.collect_referenced(schema, &mut schemas);
+            let rooted = json!({ "allOf": [schema], "components": { "schemas": schemas } });
+            let options = jsonschema::options().with_draft(Draft::Draft202012).offline();
+            Arc::new(options.build(&rooted).unwrap_or_else(|error| panic!("not a schema: {error}\n{schema}")))
+        };
+        Arc::clone(self.validators.lock().entry(schema.to_string()).or_insert_with(compile))
+    }
+
+    /// Adds the named schemas that `value` refers to, directly or through others.
+    fn collect_referenced(&self, value: &Value, found: &mut Map<String, Value>) {
+        match value {
+            Value::Array(items) => items.iter().for_each(|item| self.collect_referenced(item, found)),
+            Value::Object(members) => members.values().for_each(|member| self.collect_referenced(member, found)),
+            Value::String(text) => {
+                let name = text.strip_prefix("#/components/schemas/").and_then(|path| path.split('/').next());
+                if let Some(name) = name.filter(|name| !found.contains_key(*name)) {
+                    found.insert(name.to_owned(), self.schema(name).clone());
+                    self.collect_referenced(self.schema(name), found);
+                }
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn schema(&self, name: &str) -> &Value {

@@ -54,6 +54,7 @@ async fn put(client: &Client, key: &str, value: &str) -> i64 {
 
 /// A watch on a member that was cut off, and brought up to date by a snapshot, went back in time.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_was() {
     const WRITES: usize = 300;
     let mut cluster = Cluster::linked(3, &["--auto-compact", "off", "--snapshot-bytes", "256KiB"]).await;

@@ -2,7 +2,7 @@
 //! addresses, and the names of metrics.
 
 use crate::support::grpc::{Etcd, etcd};
-use crate::support::members::free_port;
+use crate::support::ports::free_port;
 use crate::support::{Data, Node};
 use std::time::Duration;
 use tonic::Code;
@@ -11,6 +11,7 @@ use tonic::codec::CompressionEncoding;
 const LONG: Duration = Duration::from_secs(30);
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_connection_has_thousands_of_watches_and_still_takes_a_put() {
     let node = Node::start().await;
     let client = Etcd::at(node.address()).await;

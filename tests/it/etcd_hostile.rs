@@ -205,6 +205,7 @@ async fn a_half_closed_watch_still_listens_and_a_half_closed_keep_alive_ends() {
 }
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn ten_thousand_watches_on_one_stream() {
     let (node, etcd) = started().await;
     let mut watch = etcd.watch().await;

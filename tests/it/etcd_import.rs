@@ -5,6 +5,8 @@ mod accounts;
 mod compaction;
 
 use crate::support::grpc::{Etcd, delete_op, etcd, listing, put_op};
+use crate::support::ports::free_port;
+use crate::support::skip::is_skipped_without;
 use crate::support::{Data, Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
@@ -221,10 +223,7 @@ async fn bad_sources_are_named() {
 
 #[tokio::test]
 async fn a_real_etcd_is_copied_and_followed() {
-    let Some((_etcd, _data, address)) = real_etcd().await else {
-        println!("no etcd is installed: nothing was copied from one");
-        return;
-    };
+    let Some((_etcd, _data, address)) = real_etcd().await else { return };
     let target = Node::start_with(&Data::fresh(), &[]).await;
     let (from, to) = (Etcd::at(&address).await, Etcd::at(target.address()).await);
     fill(&from).await;
@@ -238,11 +237,13 @@ async fn a_real_etcd_is_copied_and_followed() {
     assert_eq!(content(&to).await, content(&from).await);
 }
 
-/// A process that ends with its handle, its data, and where it listens.
+/// A process that ends with its handle, its data, and where it listens. Reports a skip if etcd is not installed.
 async fn real_etcd() -> Option<(Child, Data, String)> {
+    if is_skipped_without("etcd", "import from a real etcd") {
+        return None;
+    }
     let data = Data::fresh();
-    let port = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let (client, peer) = (format!("http://127.0.0.1:{}", port()), format!("http://127.0.0.1:{}", port()));
+    let (client, peer) = (format!("http://127.0.0.1:{}", free_port()), format!("http://127.0.0.1:{}", free_port()));
     let child = Command::new("etcd")
         .arg("--data-dir")
         .arg(data.path())
@@ -253,7 +254,7 @@ async fn real_etcd() -> Option<(Child, Data, String)> {
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .spawn()
-        .ok()?;
+        .expect("etcd starts");
     let address = client.trim_start_matches("http://").to_owned();
     eventually("etcd is there", PATIENCE, async || {
         let Ok(answer) = reqwest::get(format!("{client}/health")).await else { return false };

@@ -5,6 +5,7 @@ use crate::support::grpc::{
     Etcd, Watch, bytes, delete_op, etcd, get_op, guarded, listing, mvccpb, prefix, put_op, revision, said, watching,
 };
 use crate::support::members::Cluster;
+use crate::support::settings::short_or_long;
 use etcd::response_op::Response;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -376,11 +377,12 @@ impl Cache {
 #[tokio::test]
 async fn an_apiservers_pattern_of_traffic() {
     let (_node, etcd) = started().await;
-    apiserver(&etcd, Load { pods: 200, kinds: 99, writes: 250 }).await;
+    apiserver(&etcd, Load { pods: 200, kinds: 99, writes: short_or_long(30, 250) }).await;
 }
 
 /// Each in a namespace of its own by host name, with the same keys, and compaction as each likes.
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn fifty_apiservers_on_three_members_see_nothing_of_each_other() {
     let cluster = Cluster::start(3, &["--namespace-domain", "etcd.test"]).await;
     let http = reqwest::Client::new();

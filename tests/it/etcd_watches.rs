@@ -4,6 +4,7 @@
 
 use crate::support::Node;
 use crate::support::grpc::{Etcd, delete_op, etcd, mvccpb, prefix, put_op, revision};
+use crate::support::settings::short_or_long;
 use bytes::Bytes;
 use etcd::watch_create_request::FilterType;
 use etcd::watch_request::RequestUnion;
@@ -19,7 +20,6 @@ const WATCHES: usize = 40;
 const WRITERS: usize = 4;
 /// Of each writer; nobody else writes them.
 const KEYS: usize = 6;
-const WRITES: usize = 500;
 
 /// What a revision changed, in the order of its operations: the keys, and the value that was put.
 type Changes = Vec<(Bytes, Option<String>)>;
@@ -124,7 +124,7 @@ fn key(writer: usize, key: usize) -> String {
 /// Writes keys of its own, so that it knows what each of its writes changes.
 async fn writer(etcd: Etcd, at: usize, mut rng: StdRng, shared: Arc<Shared>) {
     let mut there = [false; KEYS];
-    for number in 0..WRITES {
+    for number in 0..short_or_long(60_usize, 500) {
         let (mut changes, mut ops) = (Changes::new(), Vec::new());
         let count = if rng.random_bool(0.2) { rng.random_range(2..=KEYS) } else { 1 };
         let first = rng.random_range(0..KEYS);
@@ -301,5 +301,5 @@ async fn every_watch_on_a_stream_is_told_its_own_history() {
     }
     let newest = shared.newest.load(Ordering::SeqCst);
     println!("{events} events up to revision {newest}, {progress} answers to how far all watches of a stream are");
-    assert!(events > 20_000, "{events} events prove little");
+    assert!(events > short_or_long(1_000, 20_000), "{events} events prove little");
 }

@@ -113,6 +113,7 @@ async fn json_is_strict_and_bounded() {
 
 /// Slow heads, slow bodies and idle connections wait for the server's own time-outs, together.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn the_slow_are_cut_off_and_the_idle_are_not() {
     let node = Node::start().await;
     let slow_head = async {

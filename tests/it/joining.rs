@@ -185,6 +185,7 @@ async fn a_copy_of_a_member_does_not_run_beside_it() {
 
 /// Of those that it knew, hardly one is left; and one whom it never heard of needs its vote.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn one_that_was_away_for_a_hundred_changes_is_one_of_them_again() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.kill(2);

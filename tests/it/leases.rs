@@ -1,6 +1,7 @@
 //! Leases of a real member: never early by the client's own clock, hardly late, through kill -9, standstill
 //! and shutdown.
 
+use crate::support::settings::size;
 use crate::support::{Node, eventually};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
@@ -63,9 +64,10 @@ impl Client {
 
 /// `TENURE_EXPIRIES` asks for more, up to the 10,000 keys of one page.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_ttls_end_never_early_and_hardly_late() {
-    let keys: usize = std::env::var("TENURE_EXPIRIES").ok().and_then(|text| text.parse().ok()).unwrap_or(1000);
-    const TTL: Duration = Duration::from_secs(2);
+async fn many_ttls_end_never_early_and_hardly_late() {
+    let keys: usize = size("TENURE_EXPIRIES", 200, 1000);
+    // Long enough for all puts to be done first: expiries would queue behind them.
+    const TTL: Duration = Duration::from_secs(5);
     let node = Node::start().await;
     let client = Client::of(&node);
     let puts = futures_util::stream::iter(0..keys).map(|at| {
@@ -73,13 +75,14 @@ async fn a_thousand_ttls_end_never_early_and_hardly_late() {
         async move {
             let key = format!("brief/{at:05}");
             let sent = Instant::now();
-            client.put(&format!("/v1/kv/{key}?ttl=2s")).await;
+            client.put(&format!("/v1/kv/{key}?ttl={}s", TTL.as_secs())).await;
             (key, (sent, Instant::now()))
         }
     });
     let mut left: BTreeMap<String, (Instant, Instant)> = puts.buffer_unordered(16).collect().await;
     let mut late = Vec::new();
     while !left.is_empty() {
+        let asked = Instant::now();
         let (status, page) = client.call("GET", "/v1/kv?prefix=brief/&keys_only&limit=10000").await;
         let now = Instant::now();
         assert_eq!(status, 200);
@@ -94,6 +97,8 @@ async fn a_thousand_ttls_end_never_early_and_hardly_late() {
             late.push(now.saturating_duration_since(*answered + TTL));
             false
         });
+        // Polling without a pause would keep the server busy, and cause the lateness that is measured here.
+        tokio::time::sleep(3 * (now - asked)).await;
     }
     late.sort();
     println!(

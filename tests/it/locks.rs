@@ -1,6 +1,8 @@
 //! Locks of a real server: exclusion, order, hand-over, what ends a claim, a holder that stands still,
 //! and the command line's wrapper.
 
+use crate::support::settings::size;
+use crate::support::skip::is_skipped_without;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::os::unix::process::CommandExt as _;
@@ -245,7 +247,10 @@ async fn a_command_whose_claim_cannot_be_renewed_is_stopped_in_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_holder_that_stood_still_cannot_overwrite_the_next_ones_work() {
     use rustix::process::Signal;
-    let rounds: usize = std::env::var("TENURE_LOCK_ROUNDS").ok().and_then(|text| text.parse().ok()).unwrap_or(12);
+    if is_skipped_without("curl", "a paused lock holder") {
+        return;
+    }
+    let rounds = size("TENURE_LOCK_ROUNDS", 3, 12);
     let node = Node::start().await;
     let client = reqwest::Client::new();
     for round in 0..rounds {

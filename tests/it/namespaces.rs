@@ -56,8 +56,9 @@ impl Store {
 
     async fn fill_with(&self, namespace: &str, claims: &[&str]) {
         let asked = |target: &str| within(target, namespace);
-        for lease in ["0000000000000077", "0000000000000001"] {
-            let grant = json!({"id": lease, "ttl": "600s"}).to_string();
+        for lease in LEASES {
+            // The leader checkpoints longer leases now and then, which changes the namespace's hash.
+            let grant = json!({"id": lease, "ttl": "60s"}).to_string();
             self.done("POST", &asked("/v1/leases"), &grant).await;
         }
         let value = json!({"of": format!("the {namespace} one")}).to_string();
@@ -86,6 +87,8 @@ fn in_namespaces() -> impl Iterator<Item = &'static Operation> {
     CONTRACT.operations.iter().filter(|operation| operation.parameters.iter().any(|known| known["name"] == "ns"))
 }
 
+const LEASES: [&str; 2] = ["0000000000000077", "0000000000000001"];
+
 /// For an answer that may not come.
 const QUIET: Duration = Duration::from_millis(500);
 
@@ -99,7 +102,7 @@ struct Neighbours {
 
 impl Neighbours {
     async fn start() -> Self {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = std::net::SocketAddr::from(([127, 0, 0, 1], crate::support::ports::free_port()));
         let port = format!("left={free}");
         let arguments = ["--listen-namespace", &port, "--namespace-domain", "etcd.test"];
         let node = Node::start_with(&Data::fresh(), &arguments).await;
@@ -117,6 +120,11 @@ impl Neighbours {
 
     /// Asks `left`, fresh and full, in each way: what is answered tells of no other, and does nothing there.
     async fn try_all(&self, claims: &[&str], (method, target, body): (&str, &str, &str)) -> Vec<u16> {
+        for namespace in ["right", "default"] {
+            for lease in LEASES {
+                self.store.done("POST", &within(&format!("/v1/leases/{lease}/keepalive"), namespace), "").await;
+            }
+        }
         let before = self.others().await;
         let mut statuses = Vec::new();
         let by_query = within(target, "left");

@@ -3,6 +3,7 @@
 use crate::contract::CONTRACT;
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::run::{Ran, tenure};
+use crate::support::skip::{find_faketime, skipped};
 use crate::support::{Data, Node, eventually};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -79,19 +80,10 @@ async fn nobody_there_is_a_finding() {
     assert!(refused.error.contains("more than one request"), "{}", refused.error);
 }
 
-/// The library that moves a process's clock.
-fn faketime() -> Option<String> {
-    let homes = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
-    let library = homes.map(|home| home.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists());
-    library.map(|library| library.display().to_string())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_clock_is_seen() {
-    let Some(library) = faketime() else {
-        println!("there is no libfaketime: no clock is wrong");
-        return;
-    };
+    let Some(library) = find_faketime() else { return skipped("a wrong clock", "libfaketime is not installed") };
+    let library = library.display();
     let cluster = Cluster::start(1, &[]).await;
     let setup = format!(
         "export TENURE_NAME=late TENURE_JOIN={}; \

@@ -6,6 +6,17 @@ use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
+/// Pauses between two writes, and returns a function that says how long ago the pause began, as `1234ms`.
+///
+/// A command reads its clock some time after it is started, so the moment that it computes lies within the pause.
+async fn pause_writes() -> impl Fn() -> String {
+    // Log time may be a little ahead of the wall clock.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let begun = Instant::now();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    move || format!("{}ms", begun.elapsed().as_millis())
+}
+
 /// Ann keeps a hundred settings; at some time bob's script sets all pools to nothing, deletes a setting, and leaves a new
 /// one. A member dies, another leads. Then somebody looks what has changed in the last minutes, and puts it back.
 #[tokio::test(flavor = "multi_thread")]
@@ -46,8 +57,7 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
     written("ann", settings(20));
     written("ann", json!({"key": "app/feature", "value": "on"}).to_string());
     let good = root(&["get", "--prefix", "app/", "-o", "json"]).json();
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    let before = Instant::now();
+    let ago = pause_writes().await;
     written("bob", settings(0));
     tenure(&endpoints, &["--user", "bob:bobpw", "del", "app/feature"]).exits(0);
     tenure(&endpoints, &["--user", "bob:bobpw", "put", "app/note", "done"]).exits(0);
@@ -56,11 +66,10 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
     let rest: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
     cluster.ready(&rest).await;
 
-    let since = format!("{}ms", before.elapsed().as_millis() + 500);
     let begun = Instant::now();
-    let diff = root(&["diff", "app/", "--from", &since]).out;
+    let diff = root(&["diff", "app/", "--from", &ago()]).out;
     let found = begun.elapsed();
-    let revert = root(&["revert", "app/", "--to", &since, "--yes"]);
+    let revert = root(&["revert", "app/", "--to", &ago(), "--yes"]);
     let undone = begun.elapsed();
 
     let of = |text: &str| diff.lines().filter(|line| line.contains(text)).count();
@@ -111,26 +120,26 @@ async fn the_commands_say_what_was_and_bring_it_back() {
     let put = |key: &str, value: &str| run(&["put", key, value, "-o", "json"]).json()["revision"].as_i64().unwrap();
     let first = put("app/a", "one\ntwo\n");
     put("app/ab", "other");
-    tokio::time::sleep(Duration::from_millis(1500)).await;
+    let ago = pause_writes().await;
     put("app/a", "one\n2\n");
     run(&["del", "app/ab"]).exits(0);
-    let old = run(&["get", "app/a", "--at", "1s"]).exits(0);
+    let old = run(&["get", "app/a", "--at", &ago()]).exits(0);
     assert_eq!((old.out.as_str(), old.error.trim_end()), ("one\ntwo\n", &*format!("as at revision {}", first + 1)));
     assert!(run(&["get", "app/a", "--at", "2020-01-01"]).exits(3).error.contains("did not exist at revision 1"));
     assert_eq!(run(&["get", "app/a", "--rev", &first.to_string()]).exits(0).error, "");
-    assert_eq!(run(&["ls", "app/", "--at", "1s", "-o", "value"]).exits(0).out, "app/a\napp/ab\n");
+    assert_eq!(run(&["ls", "app/", "--at", &ago(), "-o", "value"]).exits(0).out, "app/a\napp/ab\n");
     // A key is that key alone, a directory all below it.
-    let diff = |of: &str| run(&["diff", of, "--from", "1s", "-o", "ndjson"]).exits(0).out.lines().count();
+    let diff = |of: &str| run(&["diff", of, "--from", &ago(), "-o", "ndjson"]).exits(0).out.lines().count();
     assert_eq!((diff("app/a"), diff("app/"), diff("web/")), (1, 2, 0));
-    let lines = run(&["diff", "app/a", "--from", "1s"]).exits(0).out;
+    let lines = run(&["diff", "app/a", "--from", &ago()]).exits(0).out;
     assert!(lines.starts_with("changed  app/a") && lines.ends_with(" one\n-two\n+2\n"), "{lines}");
     let log = run(&["log", "-n", "2"]).exits(0).out;
     let words: Vec<Vec<&str>> = log.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!((words.len(), words[1][2], words[2][3]), (3, "deleted", "app/a"), "{log}");
 
-    let shown = run(&["revert", "app/", "--to", "1s", "--dry-run"]).exits(0).out;
+    let shown = run(&["revert", "app/", "--to", &ago(), "--dry-run"]).exits(0).out;
     assert!(shown.contains("would write 2 and delete 0 keys"), "{shown}");
-    assert!(run(&["revert", "--to", "1s"]).exits(2).error.contains("give a key"));
+    assert!(run(&["revert", "--to", &ago()]).exits(2).error.contains("give a key"));
     run(&["undelete", "app/ab"]).exits(0);
     assert_eq!(run(&["get", "app/ab"]).exits(0).out, "other");
     assert!(run(&["undelete", "app/ab"]).exits(1).error.contains("exists"));

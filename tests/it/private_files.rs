@@ -2,6 +2,7 @@
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
+use crate::support::skip::{is_skipped_without, skipped};
 use crate::support::{Data, Node};
 use crate::wire::put;
 use std::fs::Permissions;
@@ -61,7 +62,9 @@ async fn a_directory_of_somebody_else_is_used_and_what_is_in_it_is_private() {
     let data = Data::fresh();
     std::fs::create_dir(data.path()).unwrap();
     if chown(data.path(), Some(0), Some(SOMEBODY)).is_err() {
-        println!("skipped: only root can give a directory to somebody else");
+        return skipped("a directory of another user", "changing its owner takes root");
+    }
+    if is_skipped_without("setpriv", "a directory of another user") {
         return;
     }
     std::fs::set_permissions(data.path(), Permissions::from_mode(0o2770)).unwrap();

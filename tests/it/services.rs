@@ -405,7 +405,7 @@ async fn a_file_follows_and_keeps_what_it_has_through_errors_and_outages() {
     let data = Data::fresh();
     let mut bench = Bench::start().await;
     // At a port that is the same after a restart.
-    let port = crate::support::members::free_port();
+    let port = crate::support::ports::free_port();
     let listen = ["--listen-client".to_owned(), format!("127.0.0.1:{port}")];
     let serve = async || Node::start_with(&data, &listen.each_ref().map(String::as_str)).await;
     bench.node = serve().await;

@@ -5,6 +5,8 @@
 
 use crate::support::eventually;
 use crate::support::members::Cluster;
+use crate::support::settings::{env_number, size};
+use crate::support::skip::skipped;
 use rand::Rng;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,10 +17,6 @@ const MEMBERS: usize = 3;
 const LONG: Duration = Duration::from_secs(90);
 /// Of one call, so that a member that stands still costs little.
 const CALL: Duration = Duration::from_secs(1);
-
-fn setting(name: &str, default: usize) -> usize {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
 
 fn http(timeout: Duration) -> reqwest::Client {
     reqwest::Client::builder().no_proxy().timeout(timeout).build().unwrap()
@@ -109,9 +107,10 @@ async fn keeper(id: usize, urls: Vec<String>, stop: Arc<AtomicBool>, renewals: A
 /// P9: kept alive through changes of leader, no lease ends; let go, none ends before its TTL and all are gone soon
 /// after it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn leases_that_are_kept_alive_outlive_every_leader() {
     const LEASES: usize = 30;
-    let changes = setting("TENURE_LEADER_CHANGES", 4);
+    let changes = env_number("TENURE_LEADER_CHANGES").unwrap_or(4);
     let mut cluster = Cluster::linked(MEMBERS, &[]).await;
     let (stop, renewals) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let keepers: Vec<_> = (0..LEASES)
@@ -197,9 +196,10 @@ impl Drop for Stall {
 
 /// A leader whose disk does not answer gives the lead away within two seconds, and no lease that is kept alive ends.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_leader_whose_disk_stands_still_takes_no_lease_with_it() {
     const LEASES: usize = 20;
-    let stall = Duration::from_secs(u64::try_from(setting("TENURE_STALL_SECONDS", 12)).unwrap());
+    let stall = Duration::from_secs(env_number("TENURE_STALL_SECONDS").unwrap_or(12));
     let mut cluster = Cluster::linked(MEMBERS, &[]).await;
     let (stop, renewals) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let keepers: Vec<_> = (0..LEASES)
@@ -214,8 +214,7 @@ async fn a_leader_whose_disk_stands_still_takes_no_lease_with_it() {
     let leader = cluster.leader().await;
     let pid = cluster.links().pids().lock().unwrap()[leader].unwrap();
     let Some(stalled) = Stall::of(pid) else {
-        println!("skipped: no process can be traced here");
-        return;
+        return skipped("a stalled disk", "strace is not installed or cannot attach");
     };
     let (other, began) = (cluster.client((leader + 1) % MEMBERS), Instant::now());
     // Something to flush.
@@ -337,7 +336,7 @@ async fn contend(kind: Kind, urls: Vec<String>, rounds: usize, arena: Arc<Arena>
 
 /// P10: each accepted write continues the one before it, and tokens never go back.
 async fn exclusion(kind: Kind) {
-    let rounds = setting("TENURE_LOCK_ROUNDS", 25);
+    let rounds = size("TENURE_LOCK_ROUNDS", 8, 25);
     let mut cluster = Cluster::linked(MEMBERS, &[]).await;
     let arena = Arc::new(Arena::default());
     let contenders: Vec<_> =
@@ -388,6 +387,7 @@ async fn under_a_lock_no_update_is_lost_whoever_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn two_leaders_of_an_election_are_told_apart_by_their_tokens() {
     exclusion(ELECTION).await;
 }

@@ -109,6 +109,7 @@ async fn what_slow_readers_do_not_take_is_bounded_through_every_api() {
 /// A long range is read with others' turns in between, and yet is what there was at one revision, though that may
 /// be compacted meanwhile.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_long_range_is_whole_whatever_happens_while_it_is_read() {
     const KEYS: usize = 2_500;
     let node = Node::start().await;

@@ -2,7 +2,7 @@
 //! member waits for others.
 
 use crate::support::eventually;
-use crate::support::members::free_port;
+use crate::support::ports::free_port;
 use reqwest::{Method, StatusCode};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Command, Stdio};

@@ -51,6 +51,7 @@ fn code(status: u16, code: &str) -> (u16, String) {
 /// Ten thousand streams one after the other, many at a time, none of which reads: none stays, and a bystander's
 /// writes go on.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn ten_thousand_connections_leave_nothing_behind() {
     const CONNECTIONS: usize = 10_000;
     const AT_ONCE: usize = 200;
@@ -194,8 +195,8 @@ async fn an_expired_lease_cannot_be_kept_alive() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_ends_during_transactions_ends_between_them() {
     let api = Api::start().await;
-    assert_eq!(api.call("POST", "/v1/leases?ttl=1s&id=e2").await.0, 201);
     let (mut done, began) = (0, Instant::now());
+    assert_eq!(api.call("POST", "/v1/leases?ttl=1s&id=e2").await.0, 201);
     loop {
         let txn = json!({"then": [
             {"put": {"key": "count", "value": (done + 1).to_string()}},

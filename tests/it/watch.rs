@@ -314,6 +314,7 @@ async fn what_is_compacted_is_said() {
 
 /// Readers that take nothing for long: each gets everything at last, or is told what it cannot have.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn slow_readers_are_served_from_history_and_never_skipped() {
     const WRITES: usize = 700;
     let rig = Rig::start().await;

@@ -1,6 +1,7 @@
 //! The command line's wrappers around commands, and what else is waited for there, by driving the real binary:
 //! signals, exit codes, a claim that is lost, and that a command has ended before the next one begins.
 
+use crate::support::skip::is_skipped_without;
 use crate::support::{Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -220,6 +221,9 @@ async fn a_wrapper_that_stands_still_does_not_keep_its_command_running() {
 /// Ctrl-C reaches the command once, Ctrl-Z stops it, `fg` goes on, and it may read what is typed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_has_the_terminal() {
+    if is_skipped_without("script", "commands at a terminal") {
+        return;
+    }
     let bench = Bench::start().await;
     let (log, said) = (bench.file("log"), bench.file("said"));
     // `script` makes the terminal and types there what it is given.
@@ -277,7 +281,8 @@ async fn a_leader_that_loses_its_office_stands_again_unless_it_was_to_do_so_once
     signal(&candidate, Signal::TERM);
     assert_eq!(ended(candidate).await.0, 143);
     assert_eq!(bench.get("/v1/elections/e").await["leader"], Value::Null);
-    signal(&observer, Signal::INT);
+    // Not SIGINT: the observer inherits that it is ignored when a script runs the tests in the background.
+    signal(&observer, Signal::TERM);
     let (_, seen, _) = ended(observer).await;
     assert!(seen.contains(&format!("\"token\":{}", again["token"])), "{seen}");
 

@@ -23,6 +23,8 @@ mod net;
 mod operator;
 mod past;
 mod rng;
+#[path = "../support/settings.rs"]
+mod settings;
 mod swarm;
 mod tenant;
 mod workload;
@@ -37,8 +39,6 @@ use world::Report;
 
 /// Runs at once: what a machine of two cores has.
 const THREADS: usize = 2;
-/// The seeds of a run of all tests.
-const SEEDS: (u64, u64) = (1, 50);
 
 thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -61,7 +61,7 @@ fn note_panics() {
 }
 
 fn chosen() -> (u64, u64) {
-    let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return SEEDS };
+    let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return (1, settings::short_or_long(4, 50)) };
     let parsed = match text.split_once("..") {
         Some((first, last)) => first.parse().ok().zip(last.parse().ok()),
         None => text.parse().ok().map(|seed| (seed, seed)),

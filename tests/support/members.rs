@@ -1,15 +1,14 @@
 //! Several real processes as one cluster.
 
 use super::links::Links;
+use super::ports::free_port;
 use super::spawn::spawn;
 use super::{eventually, provide_tls, stands_still};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -114,18 +113,6 @@ pub(crate) struct Cluster {
     settings: Vec<String>,
     links: Links,
     scheme: &'static str,
-}
-
-/// A port that nobody listens on now, below those that the system gives out by itself.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let step = std::process::id() * 37 + NEXT.fetch_add(1, Ordering::SeqCst);
-        let port = u16::try_from(12_000 + step % 18_000).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
 }
 
 impl Cluster {

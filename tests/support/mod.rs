@@ -3,7 +3,10 @@
 pub(crate) mod grpc;
 pub(crate) mod links;
 pub(crate) mod members;
+pub(crate) mod ports;
 pub(crate) mod run;
+pub(crate) mod settings;
+pub(crate) mod skip;
 mod sockets;
 mod spawn;
 pub(crate) mod zeros;

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 #[derive(Debug)]
 pub(crate) struct Mount {
-    device: String,
+    image: PathBuf,
     point: PathBuf,
     mounted: bool,
     scratch: TempDir,
@@ -30,12 +30,17 @@ fn run(program: &str, args: &[&str]) -> Result<String, String> {
     Err(format!("{program} {}: {}", args.join(" "), String::from_utf8_lossy(&output.stderr).trim()))
 }
 
+fn as_text(path: &Path) -> &str {
+    path.to_str().expect("a plain path")
+}
+
 impl Mount {
     /// `Err` says why there can be none here.
     pub(crate) fn new(size_bytes: u64) -> Result<Self, String> {
         if !rustix::process::geteuid().is_root() {
             return Err("mounting takes root".to_owned());
         }
+        run("python3", &["-c", "import fcntl"]).map_err(|why| format!("cutting the power takes Python: {why}"))?;
         let scratch = tempfile::tempdir().map_err(|error| error.to_string())?;
         let image = scratch.path().join("image");
         let file = std::fs::File::create(&image).map_err(|error| error.to_string())?;
@@ -43,10 +48,8 @@ impl Mount {
         let point = scratch.path().join("mount");
         std::fs::create_dir(&point).map_err(|error| error.to_string())?;
         // No blocks reserved for root: the test is root and would never meet a full disk.
-        let image = image.to_str().expect("a plain path");
-        run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=0", image])?;
-        let device = run("losetup", &["--find", "--show", image])?;
-        let mut mount = Self { device, point, mounted: false, scratch };
+        run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=0", as_text(&image)])?;
+        let mut mount = Self { image, point, mounted: false, scratch };
         mount.mount()?;
         Ok(mount)
     }
@@ -61,25 +64,34 @@ impl Mount {
     }
 
     fn mount(&mut self) -> Result<(), String> {
-        run("mount", &["-t", "ext4", &self.device, self.point.to_str().expect("a plain path")])?;
+        // The kernel frees this loop device by itself when the last mount of it is gone.
+        run("mount", &["-t", "ext4", "-o", "loop", as_text(&self.image), as_text(&self.point)])?;
         self.mounted = true;
         Ok(())
     }
 
     fn unmount(&mut self) -> Result<(), String> {
-        run("umount", &[self.point.to_str().expect("a plain path")])?;
+        run("umount", &[as_text(&self.point)])?;
         self.mounted = false;
         Ok(())
     }
 
     /// Cuts the power: what was not synced is gone. Processes with files here must be paused.
     pub(crate) fn cut(&self) -> Result<(), String> {
-        run("python3", &["-c", CUT, self.point.to_str().expect("a plain path")]).map(drop)
+        run("python3", &["-c", CUT, as_text(&self.point)]).map(drop)
     }
 
     /// After a cut, once nobody has files open here: the disk as it comes back with the power.
+    ///
+    /// It mounts a copy of the image. A mount namespace that another program created meanwhile keeps the file system
+    /// that was shut down alive, and mounting the same image again would return that one.
     pub(crate) fn power_on(&mut self) -> Result<(), String> {
         self.unmount()?;
+        let copy = self.image.with_extension("copy");
+        run("cp", &["--sparse=always", as_text(&self.image), as_text(&copy)])?;
+        // Renaming onto an existing file would make ext4 write the whole copy out first.
+        let replaced = std::fs::remove_file(&self.image).and_then(|()| std::fs::rename(&copy, &self.image));
+        replaced.map_err(|error| format!("replacing the image: {error}"))?;
         self.mount()
     }
 
@@ -93,7 +105,7 @@ impl Mount {
     pub(crate) fn fill(&self, mut leave: u64) -> Result<PathBuf, String> {
         const LEAVE_AT_MOST: u64 = 64 << 20;
         let ballast = self.point.join("ballast");
-        let path = ballast.to_str().expect("a plain path");
+        let path = as_text(&ballast);
         loop {
             let take = self.free_bytes().saturating_sub(leave).to_string();
             match run("fallocate", &["-l", &take, path]) {
@@ -113,12 +125,11 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        if self.mounted && self.unmount().is_err() {
-            // A process that a failing test left behind still has files open.
-            let _reported_below = run("umount", &["--lazy", self.point.to_str().expect("a plain path")]);
-        }
-        if let Err(problem) = run("losetup", &["--detach", &self.device]) {
-            eprintln!("{} is left behind: {problem}", self.device);
+        // Lazily, because a process that a failing test left behind may still have files open.
+        if self.mounted
+            && let Err(problem) = run("umount", &["--lazy", as_text(&self.point)])
+        {
+            eprintln!("a mount is left behind: {problem}");
         }
     }
 }

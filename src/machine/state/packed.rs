@@ -221,6 +221,7 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(24, 256)))]
         #[test]
         fn it_is_an_ordered_map_whose_clones_stay(steps in proptest::collection::vec(step(), 0..1500)) {
             let (mut packed, mut model) = (Packed::default(), BTreeMap::new());

@@ -13,6 +13,7 @@ use crate::model::{
     Batch, Caller, Command, Delimiter, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, LogPosition,
     Proposal, RangeSort, Rejection, Reply, RevisionEvents, SortOrder,
 };
+use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::hash::{BuildHasher, Hasher};
 
@@ -52,12 +53,12 @@ fn options(dice: &mut Dice) -> Options {
 // Two tests, so that they run side by side.
 #[test]
 fn the_machine_agrees_with_the_model() {
-    agree_with_the_model(seeds(100, 0));
+    agree_with_the_model(seeds(short_or_long(10, 100), 0));
 }
 
 #[test]
 fn the_machine_agrees_with_the_model_on_new_seeds() {
-    agree_with_the_model(seeds(0, 100));
+    agree_with_the_model(seeds(0, short_or_long(10, 100)));
 }
 
 fn agree_with_the_model(seeds: Vec<u64>) {
@@ -339,7 +340,7 @@ fn hash_made_anew(rig: &Rig) {
 /// points: the same outcomes, the same state.
 #[test]
 fn how_a_log_is_applied_leaves_no_trace() {
-    for seed in seeds(12, 4) {
+    for seed in seeds(short_or_long(1, 12), short_or_long(1, 4)) {
         let _announce = Announce(seed);
         let mut dice = Dice(seed);
         let settings = options(&mut dice);

@@ -8,6 +8,7 @@ use crate::model::{
     LogPosition, Need, Op, PasswordHash, Permission, Proposal, PutOp, RangeOp, Rejection, Reply, TokenHash, Txn,
     limits,
 };
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -552,7 +553,7 @@ fn some_command() -> impl Strategy<Value = AuthCommand> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(short_or_long(16, 96)))]
 
     #[test]
     fn the_tables_agree_with_the_naive_ones(commands in prop::collection::vec(some_command(), 1..60)) {

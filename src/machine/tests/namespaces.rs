@@ -9,6 +9,7 @@ use crate::model::{
     Batch, Caller, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, NamespaceLimits, Op, Proposal, RangeOp,
     Rejection, Reply, RevisionEvents, Txn,
 };
+use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -228,7 +229,7 @@ fn is_a_namespaces(command: &Command) -> bool {
 
 #[test]
 fn each_namespace_is_what_it_would_be_alone() {
-    for seed in 0..25 {
+    for seed in 0..short_or_long(4, 25) {
         let mut dice = Dice(seed);
         let options = Options { value_cache_bytes: dice.pick(&[0, 3000, 1 << 20]), ..Options::default() };
         let mut world = World::new(options);

@@ -8,12 +8,11 @@ use crate::model::{
     Caller, ChangesOp, Command, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Op, Rejection, Reply, Revert,
     Reverted, Revision, TxnReply,
 };
+use crate::test_settings::size;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
 const KEYS: u64 = 200;
-/// Operations of one run; `TENURE_HISTORY_OPERATIONS` is another number of them.
-const OPERATIONS: u64 = 10_000;
 
 type Versions = BTreeMap<Revision, Option<Bytes>>;
 
@@ -209,12 +208,11 @@ fn one(op: Op) -> Command {
 
 #[test]
 fn any_instant_difference_and_revert_is_as_it_was_recorded() {
-    let operations = std::env::var("TENURE_HISTORY_OPERATIONS").ok().and_then(|text| text.parse().ok());
     let mut rig = Rig::new();
     rig.command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
     let mut run = Run { rig, record: Record::default(), dice: Dice(7), compacted: 0 };
     run.apply(one(put("app/first", "1"))).unwrap();
-    for operation in 1..=operations.unwrap_or(OPERATIONS) {
+    for operation in 1..=size("TENURE_HISTORY_OPERATIONS", 4_000, 10_000) {
         run.step();
         if operation % 25 == 0 {
             run.check();

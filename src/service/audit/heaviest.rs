@@ -110,7 +110,7 @@ mod tests {
     /// Against exact counts, for streams from even to steep.
     #[test]
     fn counts_are_as_exact_as_they_say() {
-        for seed in 0..60 {
+        for seed in 0..crate::test_settings::short_or_long(10, 60) {
             let (entropy, most) = (SeededEntropy::new(seed), 1 + usize::try_from(seed).unwrap() % 40);
             let (mut heaviest, mut exact) = (Heaviest::new(most), BTreeMap::<u64, (u64, u64)>::new());
             let steepness = seed % 5;

@@ -138,7 +138,7 @@ mod tests {
     /// Against sums that are made for each prefix by itself.
     #[test]
     fn sums_are_exact_and_the_largest_are_there() {
-        for seed in 0..40 {
+        for seed in 0..crate::test_settings::short_or_long(8, 40) {
             let entropy = SeededEntropy::new(seed);
             let part = || char::from(b'a' + u8::try_from(entropy.next_u64() % 9).unwrap()).to_string();
             let mut keys = BTreeMap::new();

@@ -1,6 +1,7 @@
 //! The format of records and blocks: round trips, golden bytes, and damage of every kind.
 
 use super::*;
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 
 fn kinds() -> impl Strategy<Value = RecordKind> {
@@ -83,6 +84,8 @@ fn record(main: i64, sub: u32, value: &[u8]) -> Arc<Record> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(short_or_long(24, 256)))]
+
     #[test]
     fn a_block_gives_back_its_records(records in sorted()) {
         let block = Block::open(encode_block(&records).unwrap()).unwrap();

@@ -383,6 +383,7 @@ fn large_files_are_written_out_and_freed_by_parts() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_file_that_is_freed_by_parts_never_comes_back_by_its_name() {
     let disk = SimDisk::with_page_bytes(512);
     let store = open(&disk);

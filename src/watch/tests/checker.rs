@@ -3,6 +3,7 @@
 //! real threads.
 
 use super::*;
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 
 const KEYS: [&str; 7] = ["a", "a/1", "a/2", "b", "c", "_tenure/locks/x", "_tenure0"];
@@ -239,7 +240,11 @@ async fn run(steps: Vec<Step>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 250, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: short_or_long(30, 250),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn every_stream_is_ordered_unique_atomic_complete_and_resumable(steps in prop::collection::vec(step(), 1..250)) {

@@ -2,6 +2,7 @@
 
 use super::super::index::{Index, Parts, parts_of};
 use super::*;
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,11 @@ fn range() -> impl Strategy<Value = KeyRange> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: short_or_long(50, 300),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn finds_exactly_the_ranges_that_show_a_key(

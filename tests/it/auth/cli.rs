@@ -2,10 +2,10 @@
 //! to say it, and shows no secret.
 
 use super::{Door, Who, node};
+use crate::support::skip::is_skipped_without;
 use crate::support::{Data, Node, binary};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -213,8 +213,7 @@ async fn nothing_that_is_printed_holds_a_secret() {
 
 #[tokio::test]
 async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
-    if !Path::new("/usr/bin/script").exists() {
-        println!("script is not installed: nobody is asked for a password");
+    if is_skipped_without("script", "the password prompt") {
         return;
     }
     let (node, door) = node(&[]).await;

@@ -54,6 +54,7 @@ async fn requests(door: &Door) -> (usize, usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
     let (_node, door) = node(&[]).await;
     let root = door.secured().await;

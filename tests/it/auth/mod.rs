@@ -10,6 +10,7 @@ pub(crate) mod matrix;
 mod signed;
 
 use crate::support::members::Cluster;
+use crate::support::zeros::written;
 use crate::support::{Data, Node, eventually};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -397,7 +398,9 @@ async fn no_secret_is_in_the_log_in_snapshots_in_metrics_or_in_what_the_process_
         .map(|path| (path.display().to_string(), std::fs::read(path).unwrap()))
         .chain([("the backup".to_owned(), backup.to_vec()), ("what was said".to_owned(), said.into_bytes())])
         .collect();
-    let holds = |content: &[u8], needle: &str| content.windows(needle.len()).any(|part| part == needle.as_bytes());
+    let holds = |content: &[u8], needle: &str| {
+        content[..written(content)].windows(needle.len()).any(|part| part == needle.as_bytes())
+    };
     assert!(contents.iter().any(|(place, content)| place.contains("wal") && holds(content, "ann")), "nothing was read");
     for (place, content) in &contents {
         for secret in &secrets {

@@ -121,10 +121,7 @@ async fn users_and_roles_come_over_without_their_passwords() {
 
 #[tokio::test]
 async fn users_and_roles_of_a_real_etcd_come_over() {
-    let Some((_etcd, _data, address)) = real_etcd().await else {
-        println!("no etcd is installed: nobody was copied from one");
-        return;
-    };
+    let Some((_etcd, _data, address)) = real_etcd().await else { return };
     all_of(&address).await;
 }
 
@@ -251,9 +248,6 @@ async fn a_login_that_ends_is_renewed_and_rights_are_those_of_the_cut_over() {
 
 #[tokio::test]
 async fn the_same_with_a_real_etcd() {
-    let Some((_etcd, _data, address)) = real_etcd().await else {
-        println!("no etcd is installed: none was followed");
-        return;
-    };
+    let Some((_etcd, _data, address)) = real_etcd().await else { return };
     follows(&address).await;
 }

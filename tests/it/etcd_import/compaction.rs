@@ -121,24 +121,24 @@ async fn while_it_is_followed(address: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_copy_begins_again_when_its_revision_is_compacted() {
     let source = Node::start().await;
     while_it_is_copied(source.address()).await;
 }
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn following_begins_again_when_what_comes_next_is_compacted() {
     let source = Node::start().await;
     while_it_is_followed(source.address()).await;
 }
 
 #[tokio::test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_real_etcd_compacts_meanwhile() {
     for case in 0..2 {
-        let Some((_etcd, _data, address)) = real_etcd().await else {
-            println!("no etcd is installed: none has compacted");
-            return;
-        };
+        let Some((_etcd, _data, address)) = real_etcd().await else { return };
         match case {
             0 => while_it_is_copied(&address).await,
             _ => while_it_is_followed(&address).await,

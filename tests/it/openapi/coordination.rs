@@ -1,7 +1,9 @@
 //! Rate limits, locks, semaphores, elections, and fences around every write.
 
 use super::{Answer, CONTRACT, Headers, JSON, NO_HEADERS, Operation, Run, plain_target};
+use crate::support::eventually;
 use serde_json::json;
+use std::time::Duration;
 
 pub(super) async fn rate_limits(run: &mut Run) {
     let target = "/v1/ratelimits/user:7?limit=2&per=1h";
@@ -38,6 +40,12 @@ pub(super) async fn rate_limits(run: &mut Run) {
 
 /// Every operation that changes the store obeys a fence, and does nothing when it does not hold.
 pub(super) async fn fences(run: &mut Run) {
+    // The server releases these some time after the streams that held them were closed.
+    for kind in ["locks", "semaphores", "elections"] {
+        let target = format!("/v1/kv?prefix=_tenure/{kind}/h/&count_only");
+        let is_released = async || run.send("GET", &target, NO_HEADERS, "").await.json()["count"] == 0;
+        eventually("earlier claims are released", Duration::from_secs(30), is_released).await;
+    }
     let before = run.send("GET", "/v1/hash", NO_HEADERS, "").await.json();
     // Renewing changes nothing that a fence could guard, members and users are no part of the
     // store, and a restore ends whatever a fence could stand for.

@@ -162,6 +162,7 @@ async fn most_memory(pids: Arc<std::sync::Mutex<Vec<Option<u32>>>>, stop: Arc<At
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 async fn every_stream_tells_everything_once_and_in_order_whatever_happens_to_members() {
     let seconds = setting("TENURE_PROOF_SECONDS", 20);
     let streams = usize::try_from(setting("TENURE_PROOF_STREAMS", 1000)).unwrap();

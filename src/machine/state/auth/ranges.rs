@@ -111,7 +111,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(600))]
+        #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(100, 600)))]
 
         #[test]
         fn a_range_is_covered_if_each_of_its_keys_is(

@@ -2,6 +2,7 @@
 
 use super::node::{INNER_MAX, LEAF_MAX, Node, Summary};
 use super::*;
+use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -113,7 +114,7 @@ fn bounds() -> impl Strategy<Value = Vec<(u16, Option<u16>, Revision)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: short_or_long(12, 48), ..ProptestConfig::default() })]
 
     #[test]
     fn agrees_with_a_map_and_old_snapshots_stay_as_they_were(

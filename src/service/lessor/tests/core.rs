@@ -1,6 +1,7 @@
 //! The core against a naive oracle on a simulated clock.
 
 use crate::service::lessor::core::{Core, Due, Renewal, floor_ms};
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -192,7 +193,7 @@ impl Oracle {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1500))]
+    #![proptest_config(ProptestConfig::with_cases(short_or_long(150, 1500)))]
     #[test]
     fn nothing_ends_early_and_nothing_is_forgotten(steps in prop::collection::vec(step(), 1..120)) {
         let mut oracle = Oracle::default();
@@ -235,6 +236,7 @@ fn a_storm_comes_up_whole_in_bounded_parts() {
 }
 
 #[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_million_leases_cost_at_most_64_bytes_each() {
     const LEASES: i64 = 1_000_000;
     let mut core = Core::default();

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::storage::sled::SledFactory;
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -177,7 +178,7 @@ fn play(make: Make, steps: &[(usize, Step)]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
+    #![proptest_config(ProptestConfig::with_cases(short_or_long(10, 60)))]
     #[test]
     fn in_memory(steps in prop::collection::vec((0usize..3, steps()), 1..90)) {
         play(Arc::new(|| Ok(Arc::new(MemoryEngine::new()) as Arc<dyn Engine>)), &steps);

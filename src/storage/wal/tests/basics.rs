@@ -274,10 +274,14 @@ fn an_idle_log_marks_its_end() {
     options.idle_mark = Some(Duration::from_millis(1));
     let (wal, _) = Wal::open(Arc::new(disk.clone()), options).unwrap();
     let (acks, acked) = mpsc::channel();
-    wal.append(vec![WalEntry { index: 0, bytes: payload(1, 50) }], Box::new(move |_| acks.send(()).unwrap()));
-    acked.recv().unwrap();
     let writes = |disk: &SimDisk| disk.trace().iter().filter(|(operation, _)| *operation == Operation::Write).count();
-    let acknowledged = writes(&disk);
+    // The writer's thread counts, because the mark may be written before this thread wakes up.
+    let counted = disk.clone();
+    wal.append(
+        vec![WalEntry { index: 0, bytes: payload(1, 50) }],
+        Box::new(move |_| acks.send(writes(&counted)).unwrap()),
+    );
+    let acknowledged = acked.recv().unwrap();
     while writes(&disk) == acknowledged {
         std::thread::yield_now();
     }

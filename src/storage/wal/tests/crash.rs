@@ -4,6 +4,7 @@ use super::harness::*;
 use crate::storage::mutant::Mutant;
 use crate::storage::simdisk::{Operation, SimDisk, Survivors};
 use crate::storage::wal::Threading;
+use crate::test_settings::short_or_long;
 
 const SEGMENT: u64 = 2048;
 
@@ -75,13 +76,13 @@ pub(super) fn crash_everywhere(calls: &[Call], seeds: u64, mutant: Option<Mutant
 
 #[test]
 fn after_every_operation() {
-    crash_everywhere(&mixed_calls(), 12, None).unwrap();
+    crash_everywhere(&mixed_calls(), short_or_long(1, 12), None).unwrap();
 }
 
 #[test]
 fn with_everything_in_one_group() {
     let calls: Vec<Call> = mixed_calls().into_iter().filter(|call| *call != Call::Pump).collect();
-    crash_everywhere(&calls, 40, None).unwrap();
+    crash_everywhere(&calls, short_or_long(2, 40), None).unwrap();
 }
 
 #[test]
@@ -90,7 +91,7 @@ fn truncated_and_overwritten_entries_never_come_back() {
     for kept in [4, 3, 5, 0, 1] {
         calls.extend([Call::Truncate(kept), Call::Append(vec![250; 3]), Call::Pump, Call::Vote, Call::Pump]);
     }
-    crash_everywhere(&calls, 12, None).unwrap();
+    crash_everywhere(&calls, short_or_long(1, 12), None).unwrap();
 }
 
 #[test]

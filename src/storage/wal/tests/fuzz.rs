@@ -5,6 +5,7 @@ use crate::storage::simdisk::SimDisk;
 use crate::storage::wal::record::{self, Checkpoint, Kind};
 use crate::storage::wal::recover::replay_bytes;
 use crate::storage::wal::{fuzz_recover, segment};
+use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::path::Path;
@@ -83,7 +84,7 @@ fn signed_segment(number: u32, checkpoint: &Checkpoint, records: &[(Kind, u64, u
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: short_or_long(40, 200), ..ProptestConfig::default() })]
 
     #[test]
     fn random_bytes(bytes in prop::collection::vec(any::<u8>(), 0..4000)) {

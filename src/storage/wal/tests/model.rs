@@ -2,6 +2,7 @@
 
 use super::harness::*;
 use crate::storage::simdisk::{SimDisk, Survivors};
+use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
@@ -57,7 +58,7 @@ fn run(steps: Vec<Step>, segment_bytes: u64, page: usize) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: short_or_long(40, 300), ..ProptestConfig::default() })]
 
     #[test]
     fn a_log_is_its_model(

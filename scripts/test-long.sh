@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# What `cargo test` leaves out: the tests that are marked slow, and the long form of every campaign and random test.
+set -uo pipefail
+
+usage() {
+    cat <<'HELP'
+usage: scripts/test-long.sh [unit|it|faults|chaos|sim]...
+
+Runs the slow tests and the long forms of these suites, or of all five. A failing suite does not stop the others.
+
+  TENURE_RELEASED   released binaries to upgrade a cluster from, separated by colons
+HELP
+}
+
+[ $# -gt 0 ] || set -- unit it faults chaos sim
+for suite in "$@"; do
+    case $suite in
+        unit | it | faults | chaos | sim) ;;
+        -h | --help) usage; exit 0 ;;
+        *) usage >&2; exit 2 ;;
+    esac
+done
+
+cd "$(dirname "$(readlink -f "$0")")/.." || exit 1
+failed=
+
+run() {
+    TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
+}
+
+# The tests that are skipped by name are ignored for other reasons: they measure, record, or are started by another test.
+for suite in "$@"; do
+    case $suite in
+        unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
+            --skip a_long_flood --skip ::alone_what_was_let_go ;;
+        it)
+            run --test it -- --ignored --skip released_record::
+            # Only modules that read the settings have a long form.
+            mapfile -t modules < <(grep -rl 'support::settings' tests/it | sed -E 's|tests/it/([a-z0-9_]+).*|\1::|')
+            run --test it -- "${modules[@]}"
+            ;;
+        faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;
+        *) run --test "$suite" -- --include-ignored ;;
+    esac
+done
+[ -z "$failed" ] || { echo "test-long: failed:$failed" >&2; exit 1; }

@@ -1,0 +1,34 @@
+//! Finds optional tools, and reports the tests that this machine cannot run. It must not install anything.
+#![allow(dead_code, reason = "each test program uses a part")]
+
+use std::io::Write;
+use std::path::PathBuf;
+
+/// Reports that `what` is not tested. With `TENURE_FAULTS_REQUIRED` set, the test fails instead.
+pub(crate) fn skipped(what: &str, why: &str) {
+    let line = format!("SKIPPED {what}: {why} ({})\n", std::thread::current().name().unwrap_or("a test"));
+    // The test runner hides what a passing test prints with `eprintln!`, but not what it writes to the handle.
+    std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
+    assert!(std::env::var_os("TENURE_FAULTS_REQUIRED").is_none(), "TENURE_FAULTS_REQUIRED forbids skips: {line}");
+}
+
+pub(crate) fn is_installed(program: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+}
+
+/// Reports `what` as skipped and returns true if `program` is not installed.
+pub(crate) fn is_skipped_without(program: &str, what: &str) -> bool {
+    let is_missing = !is_installed(program);
+    if is_missing {
+        skipped(what, &format!("{program} is not installed"));
+    }
+    is_missing
+}
+
+/// The library that shifts a process's clock.
+pub(crate) fn find_faketime() -> Option<PathBuf> {
+    let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
+    let folders = folders.chain(["/usr/lib".into(), "/usr/lib64".into(), "/usr/local/lib".into()]);
+    folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1")).find(|library| library.exists())
+}
