@@ -95,7 +95,8 @@ async fn any_moment_comes_back_as_history_tells_it() {
     }
     let newest = restored(&from, &[]).await;
     assert_eq!(newest.get("last").map(String::as_str), Some("one"));
-    let early = tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", "none"]).exits(1);
+    let unused = backups.path().join("unused").display().to_string();
+    let early = tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", &unused]).exits(1);
     assert!(early.error.contains("the backups begin at"), "{}", early.error);
     let mistyped = backups.path().join("mode");
     let nowhere = tenure("", &["backup", "status", "--from", &mistyped.display().to_string()]).exits(1);
@@ -154,7 +155,8 @@ async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
     run(&["put", "color", "yellow"]);
     run(&["put", "other", "2"]);
     is_up_to_date(&from, &then).await;
-    let sealed = tenure("", &["restore", "--from", &from, "--data-dir", "none"]).exits(1);
+    let unused = backups.path().join("unused").display().to_string();
+    let sealed = tenure("", &["restore", "--from", &from, "--data-dir", &unused]).exits(1);
     assert!(sealed.error.contains("--backup-key-file"), "{}", sealed.error);
     let back = ["restore", "--from", &from, "--backup-key-file", &key, "--at", &then, "--confirm"];
     run(&[&["--ns", "team"], &back[..], &["team"]].concat());
