@@ -35,8 +35,8 @@ for suite in "$@"; do
             --skip a_long_flood --skip ::alone_what_was_let_go ;;
         it)
             run --test it -- --ignored --skip released_record::
-            # Only modules that read the settings have a long form.
-            mapfile -t modules < <(grep -rl 'support::settings' tests/it | sed -E 's|tests/it/([a-z0-9_]+).*|\1::|')
+            # Only modules that ask for their size have a long form.
+            mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it | sed -E 's|tests/it/([a-z0-9_]+).*|\1::|')
             run --test it -- "${modules[@]}"
             ;;
         faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;

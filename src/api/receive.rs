@@ -15,7 +15,7 @@ use sync_wrapper::SyncWrapper;
 const STEP_BYTES: usize = 64 << 10;
 /// What a request costs besides its body.
 const REQUEST_BYTES: usize = 512;
-/// A refused body is read to its end, and forgotten, if it is no longer than this.
+/// A refused body is read to its end, and forgotten, if no more than this is left of it.
 const DISCARD_BYTES_MAX: u64 = 8 << 20;
 const DISCARD_TIME: Duration = Duration::from_secs(2);
 
@@ -94,8 +94,8 @@ impl Reader {
         if call.parts.headers.contains_key(EXPECT) || self.announced().is_some_and(|bytes| bytes > DISCARD_BYTES_MAX) {
             return;
         }
-        let rest =
-            async { while self.received <= DISCARD_BYTES_MAX && matches!(self.next(call).await, Ok(Some(_))) {} };
+        let end = self.received + DISCARD_BYTES_MAX;
+        let rest = async { while self.received <= end && matches!(self.next(call).await, Ok(Some(_))) {} };
         // One that has stopped sending is not waited for: it reads.
         drop(tokio::time::timeout(DISCARD_TIME, rest).await);
     }

@@ -6,18 +6,18 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// A port from which on the members' are free. No two tests look at the same.
-fn base(members: u16) -> u16 {
-    static TESTS: AtomicU16 = AtomicU16::new(0);
-    let first = 31_000 + u16::try_from(std::process::id() % 800).unwrap() + 30 * TESTS.fetch_add(1, Ordering::Relaxed);
-    let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let fits = |base: &u16| (0..members).all(|n| (0..3).all(|more| free(base + 100 * n + more)));
-    (first..first + 30).step_by(3).find(fits).expect("free ports")
+/// The first port of a cluster. Each of three members takes three ports, 100 above those of the one before.
+///
+/// This process listens on the port below until it ends, so that no other test run picks the same ones.
+fn reserve_base() -> u16 {
+    let is_free = |port: u16| TcpStream::connect(("127.0.0.1", port)).is_err();
+    let fits = |base: &u16| (0..3).all(|n| (0..3).all(|more| is_free(base + 100 * n + more)));
+    let reserve = |base: &u16| TcpListener::bind(("127.0.0.1", base - 1)).map(std::mem::forget).is_ok();
+    (31_001..31_100).step_by(4).filter(fits).find(reserve).expect("free ports")
 }
 
 struct Dev {
@@ -29,7 +29,7 @@ struct Dev {
 impl Dev {
     fn start() -> Self {
         provide_tls();
-        let base = base(3);
+        let base = reserve_base();
         let (client, peer) = (base.to_string(), (base + 1).to_string());
         let child = Command::new(env!("CARGO_BIN_EXE_tenure"))
             .args(["dev", "-n", "3", "--client-port", &client, "--peer-port", &peer])
@@ -116,7 +116,7 @@ async fn members_are_killed_cut_off_and_brought_back_from_the_prompt() {
 
 #[test]
 fn a_port_that_is_taken_is_named_and_nothing_is_left() {
-    let base = base(1);
+    let base = reserve_base();
     let taken = TcpListener::bind(("127.0.0.1", base + 1)).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");

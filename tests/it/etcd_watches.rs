@@ -275,7 +275,7 @@ fn hear(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_watch_on_a_stream_is_told_its_own_history() {
-    let seed = std::env::var("TENURE_WATCHES_SEED").ok().and_then(|text| text.parse().ok());
+    let seed = crate::support::settings::env_number("TENURE_WATCHES_SEED");
     let seed = seed.unwrap_or_else(|| u64::from(std::process::id()));
     println!("TENURE_WATCHES_SEED={seed}");
     let node = Node::start().await;

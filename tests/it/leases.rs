@@ -70,6 +70,8 @@ async fn many_ttls_end_never_early_and_hardly_late() {
     const TTL: Duration = Duration::from_secs(5);
     let node = Node::start().await;
     let client = Client::of(&node);
+    let watch = client.http.get(format!("{}/v1/watch?prefix=brief/&types=delete", client.url));
+    let mut deletes = watch.timeout(TTL + 3 * SOON).send().await.unwrap();
     let puts = futures_util::stream::iter(0..keys).map(|at| {
         let client = &client;
         async move {
@@ -80,39 +82,25 @@ async fn many_ttls_end_never_early_and_hardly_late() {
         }
     });
     let mut left: BTreeMap<String, (Instant, Instant)> = puts.buffer_unordered(16).collect().await;
-    let mut late = Vec::new();
+    let (mut late, mut unread) = (Vec::new(), Vec::new());
     while !left.is_empty() {
-        let asked = Instant::now();
-        let (status, page) = client.call("GET", "/v1/kv?prefix=brief/&keys_only&limit=10000").await;
+        unread.extend(deletes.chunk().await.expect("all keys expire").expect("the watch goes on"));
         let now = Instant::now();
-        assert_eq!(status, 200);
-        let there: Vec<&str> =
-            page["items"].as_array().unwrap().iter().map(|entry| entry["key"].as_str().unwrap()).collect();
-        left.retain(|key, (sent, answered)| {
-            if there.binary_search(&key.as_str()).is_ok() {
-                assert!(now < *answered + TTL + SOON, "{key} stays");
-                return true;
-            }
-            assert!(now >= *sent + TTL, "{key} was gone {:?} after its put was sent", now - *sent);
-            late.push(now.saturating_duration_since(*answered + TTL));
-            false
-        });
-        // Polling without a pause would keep the server busy, and cause the lateness that is measured here.
-        tokio::time::sleep(3 * (now - asked)).await;
+        while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
+            let event: Value = serde_json::from_slice(unread.drain(..=end).as_slice()).unwrap();
+            let Some(key) = event["key"].as_str() else { continue };
+            let (sent, answered) = left.remove(key).expect("each key expires once");
+            assert!(now >= sent + TTL, "{key} was gone {:?} after its put was sent", now - sent);
+            late.push(now.saturating_duration_since(answered + TTL));
+        }
     }
     late.sort();
-    println!(
-        "lateness as polled: median {:?}, p99 {:?}, most {:?}",
-        late[keys / 2],
-        late[keys * 99 / 100],
-        late[keys - 1]
-    );
-    let name = "tenure_lease_expiry_lateness_seconds";
-    let count = client.metric(&format!("{name}_count")).await;
-    let within_50_ms = client.metric(&format!("{name}_bucket{{le=\"0.05\"}}")).await;
-    assert_eq!(count, f64::from(u32::try_from(keys).unwrap()));
-    assert!(within_50_ms >= count / 2.0, "only {within_50_ms} of {count} within 50 ms");
-    assert_eq!(client.metric("tenure_leases_expired_total").await, count);
+    // This includes a flush on a disk that other tests share. The lessor's own tests have the exact bound.
+    assert!(late[keys / 2] < Duration::from_secs(1), "half of the keys expired {:?} late or more", late[keys / 2]);
+    let count = f64::from(u32::try_from(keys).unwrap());
+    for name in ["tenure_lease_expiry_lateness_seconds_count", "tenure_leases_expired_total"] {
+        eventually(name, SOON, async || client.metric(name).await == count).await;
+    }
     let (_, history) = client.call("GET", "/v1/history/brief/00007").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
 }

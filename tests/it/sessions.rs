@@ -33,8 +33,12 @@ async fn change_leader(cluster: &mut Cluster, way: usize) {
         0 => {
             let to = (leader + 1) % MEMBERS + 1;
             let url = format!("http://{}/v1/cluster/leader?to=n{to}", cluster.client_address(leader));
-            let moved = http(Duration::from_secs(10)).post(url).send().await;
-            assert!(moved.is_ok_and(|answer| answer.status().is_success()), "the lead is handed over");
+            // A transfer is given up after an election timeout, which one slow flush can use up.
+            eventually("the lead is handed over", LONG, async || {
+                let moved = http(Duration::from_secs(10)).post(&url).send().await;
+                moved.is_ok_and(|answer| answer.status().is_success())
+            })
+            .await;
         }
         1 => {
             cluster.kill(leader);
@@ -269,6 +273,15 @@ struct Arena {
     tokens: Mutex<Vec<i64>>,
 }
 
+impl Arena {
+    /// A run goes on for up to ten times its rounds until a write was accepted and one was fenced off: faults can keep
+    /// both from happening.
+    fn is_done(&self, rounds: usize) -> bool {
+        let has_both = self.written.load(Ordering::SeqCst) > 0 && self.refused.load(Ordering::SeqCst) > 0;
+        self.grants.load(Ordering::SeqCst) >= if has_both { rounds } else { 10 * rounds }
+    }
+}
+
 /// Waits until a claim has ended, or nobody can say for long.
 async fn gone(http: &reqwest::Client, url: &str) {
     let began = Instant::now();
@@ -283,7 +296,7 @@ async fn gone(http: &reqwest::Client, url: &str) {
 /// Claims, reads, sometimes sleeps through its TTL, and writes one more under its fence.
 async fn contend(kind: Kind, urls: Vec<String>, rounds: usize, arena: Arc<Arena>) {
     let (http, patient) = (http(CALL), http(Duration::from_secs(8)));
-    while arena.grants.load(Ordering::SeqCst) < rounds {
+    while !arena.is_done(rounds) {
         let url = &urls[rand::rng().random_range(0..urls.len())];
         let claim = patient.post(format!("{url}/v1/{}/x?{}", kind.root, kind.asks)).send().await;
         let Ok(claim) = claim else { continue };
@@ -342,7 +355,7 @@ async fn exclusion(kind: Kind) {
     let contenders: Vec<_> =
         (0..5).map(|_| tokio::spawn(contend(kind, urls(&cluster), rounds, Arc::clone(&arena)))).collect();
     let mut changes = 0;
-    while arena.grants.load(Ordering::SeqCst) < rounds {
+    while !arena.is_done(rounds) {
         tokio::time::sleep(Duration::from_millis(1500)).await;
         change_leader(&mut cluster, changes).await;
         changes += 1;

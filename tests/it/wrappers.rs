@@ -281,7 +281,7 @@ async fn a_leader_that_loses_its_office_stands_again_unless_it_was_to_do_so_once
     signal(&candidate, Signal::TERM);
     assert_eq!(ended(candidate).await.0, 143);
     assert_eq!(bench.get("/v1/elections/e").await["leader"], Value::Null);
-    // Not SIGINT: the observer inherits that it is ignored when a script runs the tests in the background.
+    // SIGINT would not do: shells start background jobs with it ignored, and the observer would inherit that.
     signal(&observer, Signal::TERM);
     let (_, seen, _) = ended(observer).await;
     assert!(seen.contains(&format!("\"token\":{}", again["token"])), "{seen}");

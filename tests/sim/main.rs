@@ -114,6 +114,7 @@ fn seeds_keep_every_invariant() {
     assert!(failed.is_empty(), "VIOLATION in seeds {failed:?}");
     // A run in which nothing happened proves nothing.
     let runs = reports.len() as u64;
+    assert!(sum(|report| report.acked) > 0 && sum(|report| report.states) > 0, "nothing happened");
     if runs < 10 {
         return;
     }

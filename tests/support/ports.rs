@@ -1,4 +1,5 @@
-//! Ports for servers that must know their address before they start, or keep it across restarts.
+//! Ports for servers that must know their address before they start, or keep it across restarts. It must not know the
+//! servers.
 //!
 //! A port found by binding port 0 is not safe for that: while the server is down, the kernel may give it to any other
 //! socket. These ports are below the kernel's range, and no two test processes hand out the same one.

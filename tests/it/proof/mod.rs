@@ -31,7 +31,7 @@ const KEPT: i64 = 60;
 const RSS_MAX: u64 = 700 << 20;
 
 fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    crate::support::settings::env_number(name).unwrap_or(default)
 }
 
 /// Which keys a stream follows, and how that is asked for.
