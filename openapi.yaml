@@ -593,6 +593,7 @@ paths:
             Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
+            Tenure-Count: { $ref: '#/components/headers/Tenure-Count' }
             Link: { $ref: '#/components/headers/Link' }
             X-Accel-Buffering: { $ref: '#/components/headers/X-Accel-Buffering' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
@@ -1242,6 +1243,7 @@ paths:
   /v1/locks/{name}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -1424,6 +1426,7 @@ paths:
   /v1/locks/{name}/hold:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -1500,6 +1503,7 @@ paths:
   /v1/locks/{name}/claims/{lease}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
@@ -1652,6 +1656,7 @@ paths:
   /v1/semaphores/{name}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -1834,6 +1839,7 @@ paths:
   /v1/semaphores/{name}/hold:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -1918,6 +1924,7 @@ paths:
   /v1/semaphores/{name}/claims/{lease}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
@@ -2069,6 +2076,7 @@ paths:
   /v1/elections/{name}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -2217,6 +2225,7 @@ paths:
   /v1/elections/{name}/hold:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -2296,6 +2305,7 @@ paths:
   /v1/elections/{name}/observe:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
@@ -2360,6 +2370,7 @@ paths:
   /v1/elections/{name}/claims/{lease}:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
+      - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
       - $ref: '#/components/parameters/Namespace'
       - $ref: '#/components/parameters/Timeout'
@@ -3759,6 +3770,7 @@ paths:
   /v1/cluster/members/{id}:
     parameters:
       - $ref: '#/components/parameters/MemberId'
+      - $ref: '#/components/parameters/NameEncoding'
     get:
       operationId: memberGet
       tags: [cluster]
@@ -3907,6 +3919,7 @@ paths:
   /v1/cluster/members/{id}/promote:
     parameters:
       - $ref: '#/components/parameters/MemberId'
+      - $ref: '#/components/parameters/NameEncoding'
     post:
       operationId: memberPromote
       tags: [cluster]
@@ -3970,6 +3983,7 @@ paths:
   /v1/cluster/members/{id}/replace:
     parameters:
       - $ref: '#/components/parameters/MemberId'
+      - $ref: '#/components/parameters/NameEncoding'
     post:
       operationId: memberReplace
       tags: [cluster]
@@ -4521,6 +4535,7 @@ paths:
         description: The user's name.
         schema: { type: string, minLength: 1 }
         example: ann
+      - $ref: '#/components/parameters/NameEncoding'
     get:
       operationId: userGet
       tags: [users]
@@ -4755,6 +4770,7 @@ paths:
         description: The role's name.
         schema: { type: string, minLength: 1 }
         example: app
+      - $ref: '#/components/parameters/NameEncoding'
     get:
       operationId: roleGet
       tags: [users]
@@ -6058,6 +6074,12 @@ components:
       description: How the key is written in the path.
       schema: { type: string, enum: [percent, base64url], default: percent }
       example: percent
+    NameEncoding:
+      name: name_encoding
+      in: query
+      description: How the name is written in the path. Use `base64url` for a name with a slash, which a proxy may decode.
+      schema: { type: string, enum: [percent, base64url], default: percent }
+      example: percent
     Namespace:
       name: ns
       in: query
@@ -6281,6 +6303,11 @@ components:
     Tenure-Ttl-Ms:
       description: The TTL of that lease.
       schema: { type: integer, format: int64, minimum: 1 }
+    Tenure-Count:
+      description: |
+        How many entries an NDJSON listing has, unless it uses `modified_after` or `cursor`. Compare it with the lines that
+        arrive: behind a proxy, a stream that broke off can look complete.
+      schema: { type: integer }
     Tenure-Staleness-Ms:
       description: On stale reads, how long ago this member last knew itself up to date.
       schema: { type: integer, format: int64, minimum: 0 }
@@ -7835,7 +7862,7 @@ components:
                 code: storage-full
                 title: 'Storage full'
                 status: 507
-                detail: 'the store''s quota of 2147483648 bytes is used up'
+                detail: 'the store''s quota of 2147483648 bytes has no room for this: 2147483600 are used, 0 of them by history'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7846,8 +7873,8 @@ components:
                 code: limit-reached
                 title: 'Limit reached'
                 status: 507
-                detail: 'namespace team-a: the limit of 1000 for keys is reached'
-                hint: 'reads and deletes go on; PATCH /v1/namespaces/{name} raises it'
+                detail: 'namespace team-a: the limit of 1000 for keys is reached: there are 1000, and this request adds more'
+                hint: 'remove keys, or raise the limit with `tenure namespace set team-a --max-keys N`; reads and deletes go on'
                 applied: 'no'
                 retryable: false
                 revision: 21

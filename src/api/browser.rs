@@ -80,7 +80,7 @@ fn allow(headers: &mut HeaderMap, origin: HeaderValue) {
         ACCESS_CONTROL_EXPOSE_HEADERS,
         HeaderValue::from_static(
             "ETag, Link, Tenure-Revision, Tenure-Served-By, Tenure-Leader, Tenure-Term, Tenure-Create-Revision, \
-             Tenure-Version, Tenure-Lease, Tenure-Wait-Ms, X-Request-Id, Idempotency-Replayed",
+             Tenure-Version, Tenure-Count, Tenure-Lease, Tenure-Wait-Ms, X-Request-Id, Idempotency-Replayed",
         ),
     );
 }

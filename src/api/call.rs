@@ -65,14 +65,12 @@ pub(crate) const READ: &[&str] = &["consistency", "max_staleness", "min_revision
 impl Call {
     /// Parses the query against the operation's names. `pretty` is known from here on.
     pub(crate) fn query(&mut self, names: &Names) -> Result<Query, Problem> {
-        self.parsed(Query::parse(self.parts.uri.query(), names)?)
+        self.query_repeating(names, &[])
     }
 
     pub(crate) fn query_repeating(&mut self, names: &Names, repeatable: &[&str]) -> Result<Query, Problem> {
-        self.parsed(Query::parse_repeating(self.parts.uri.query(), names, repeatable)?)
-    }
-
-    fn parsed(&mut self, query: Query) -> Result<Query, Problem> {
+        let encoding: &[&str] = if self.operation.has_name_in_path() { &["name_encoding"] } else { &[] };
+        let query = Query::parse_with(self.parts.uri.query(), names, encoding, repeatable)?;
         self.pretty = query.flag("pretty")?;
         if query.flag("dry_run")? {
             self.dry_run = Some(Arc::default());
@@ -127,7 +125,7 @@ impl Call {
 
     /// Takes part of the member's byte budget for an answer of this size.
     pub(crate) fn admit_answer(&self, bytes: usize) -> Result<Admission, Problem> {
-        Ok(self.service.admit(bytes.saturating_add(ANSWER_BYTES))?)
+        super::limits::admit(&self.service, bytes.saturating_add(ANSWER_BYTES))
     }
 
     /// The share of an answer that is given whatever the budget says: what the request's body had, or more.

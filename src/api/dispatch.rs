@@ -8,9 +8,9 @@ use super::problem::{Around, Problem};
 use super::routes::{Found, Operation, ROUTES};
 use super::status::Code;
 use super::until::{Last, until};
-use super::{State, addressed, browser, console, ops, rest};
+use super::{State, addressed, browser, console, limits, ops, rest};
 use crate::env::Entropy;
-use crate::model::limits::TIMEOUT_DEFAULT_MS;
+use crate::model::limits::{CONNECTIONS_MAX, TIMEOUT_DEFAULT_MS};
 use crate::model::{Caller, ClaimKind, Failure};
 use crate::net::{NoPlace, Unprotected};
 use crate::service::audit::{Ending, Request as Told, Trail};
@@ -266,11 +266,13 @@ async fn caller(
     let credentials = credentials.or_certificate(&parts.extensions, state.options.client_naming);
     credentials.tell(trail);
     let named = named.filter(|_| reach == Reach::Namespace);
-    let entered = state.service.enter(named, credentials.shown(), client(&parts.extensions)).await;
+    let entered = state.service.try_enter(named, credentials.shown(), client(&parts.extensions)).await;
     if let Some(trail) = trail {
-        entered.as_ref().map_or_else(|failure| trail.failed(failure), |(bearer, _)| trail.identified(&bearer.caller));
+        entered
+            .as_ref()
+            .map_or_else(|refusal| trail.failed(&refusal.to_failure()), |(bearer, _)| trail.identified(&bearer.caller));
     }
-    let (bearer, service) = entered?;
+    let (bearer, service) = entered.map_err(limits::explain_entry)?;
     let service = if reach == Reach::Namespace { service } else { state.service.clone() };
     if let (Some(trail), Some(name)) = (trail, service.namespace()) {
         trail.within(name);
@@ -325,7 +327,11 @@ fn route(parts: &Parts, found: Found, state: &State) -> Result<Routed<usize>, (u
         Found::Operation { operation, .. }
             if operation.admits() != Admits::Anybody && parts.extensions.get::<NoPlace>().is_some() =>
         {
-            Err((index, Problem::new(Code::Throttled, "as many connections have requests under way as may have")))
+            let problem = Problem::new(Code::Throttled, "as many connections have requests under way as may have");
+            let hint = format!(
+                "use HTTP/2 or another member; one takes as many as `ulimit -Hn` allows, up to {CONNECTIONS_MAX}"
+            );
+            Err((index, problem.hint(hint)))
         }
         Found::Operation { operation, rest } => Ok(Routed::Operation(operation, rest)),
         Found::OtherMethods(methods) => Err((index, other_method(&parts.method, path, &methods))),
@@ -362,7 +368,8 @@ async fn run(mut call: Call) -> hyper::Response<Body> {
             stamp(response.headers_mut(), &header);
             response
         }
-        Err(mut problem) => {
+        Err(problem) => {
+            let mut problem = limits::explain(problem, operation, &service);
             if let Some(name) = service.namespace() {
                 problem = problem.within(name).header_or(service.header());
             }

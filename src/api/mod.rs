@@ -16,6 +16,7 @@ mod console;
 mod dispatch;
 mod etcd;
 mod json;
+mod limits;
 mod ops;
 mod problem;
 mod receive;

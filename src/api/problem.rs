@@ -25,6 +25,7 @@ struct Inner {
     possible: Option<(HeaderName, String)>,
     retry_after_s: Option<u64>,
     admission: Option<Admission>,
+    cause: Option<Failure>,
 }
 
 /// What the dispatcher adds to every problem.
@@ -49,6 +50,7 @@ impl Problem {
             possible: None,
             retry_after_s: None,
             admission: None,
+            cause: None,
         };
         Self(Box::new(inner))
     }
@@ -65,6 +67,16 @@ impl Problem {
     /// What is wrong, in a sentence.
     pub(crate) fn detail(&self) -> &str {
         self.0.detail.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn reword(mut self, detail: String) -> Self {
+        self.0.detail = Some(detail);
+        self
+    }
+
+    /// The service's failure that this problem was made from, if any.
+    pub(crate) fn take_cause(&mut self) -> Option<Failure> {
+        self.0.cause.take()
     }
 
     pub(crate) fn text(mut self, name: &str, value: &str) -> Self {
@@ -246,6 +258,7 @@ impl From<Failure> for Problem {
         };
         let mut problem = Self::new(verdict.code, detail).applied(verdict.applied);
         problem.0.members = verdict.members;
+        problem.0.cause = Some(failure);
         problem
     }
 }

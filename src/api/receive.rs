@@ -1,6 +1,7 @@
 //! Reading a request's body: bounded in bytes and in time, and admitted before it is read.
 
 use super::call::Call;
+use super::limits::{SMALLER_VALUE, admit};
 use super::problem::Problem;
 use super::status::Code;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
@@ -27,11 +28,11 @@ pub(crate) async fn whole(call: &mut Call) -> Result<Bytes, Problem> {
     let announced = reader.announced();
     if announced.is_some_and(|bytes| bytes > max as u64) {
         reader.discard(call).await;
-        return Err(too_large(max));
+        return Err(too_large("body", announced, max));
     }
     let admitted = announced.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(max);
     // One permit for the most it can be: it is only ever held for as long as the body is slow.
-    call.admission = Some(call.state.service.admit(admitted.min(max) + REQUEST_BYTES)?);
+    call.admission = Some(admit(&call.state.service, admitted.min(max) + REQUEST_BYTES)?);
     let Some(first) = reader.next(call).await? else { return Ok(Bytes::new()) };
     let mut all = match reader.body.as_ref().is_none_or(hyper::body::Body::is_end_stream) {
         true if first.len() <= max => return Ok(first),
@@ -41,7 +42,7 @@ pub(crate) async fn whole(call: &mut Call) -> Result<Bytes, Problem> {
         if all.len() > max {
             drop(all);
             reader.discard(call).await;
-            return Err(too_large(max));
+            return Err(too_large("body", None, max));
         }
         match reader.next(call).await? {
             Some(chunk) => all.extend_from_slice(&chunk),
@@ -50,8 +51,11 @@ pub(crate) async fn whole(call: &mut Call) -> Result<Bytes, Problem> {
     }
 }
 
-pub(crate) fn too_large(limit: usize) -> Problem {
-    Problem::new(Code::TooLarge, format!("the body is longer than {limit} bytes")).count("limit_bytes", limit as u64)
+/// `bytes` is `None` if reading stopped at the limit.
+pub(crate) fn too_large(what: &str, bytes: Option<u64>, limit: usize) -> Problem {
+    let size = bytes.map(|bytes| format!(": it has {bytes}")).unwrap_or_default();
+    let problem = Problem::new(Code::TooLarge, format!("the {what} is longer than {limit} bytes{size}"));
+    problem.count("limit_bytes", limit as u64).hint(SMALLER_VALUE)
 }
 
 /// The body's chunks, at no less than the minimal rate.
@@ -133,7 +137,7 @@ impl Reader {
 
     /// For streams: a permit for the bytes that are held at a time.
     pub(crate) fn admit(&self, call: &mut Call) -> Result<(), Problem> {
-        call.admission = Some(call.state.service.admit(STEP_BYTES)?);
+        call.admission = Some(admit(&call.state.service, STEP_BYTES)?);
         Ok(())
     }
 }

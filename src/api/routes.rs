@@ -188,6 +188,13 @@ impl Operation {
         )
     }
 
+    /// Whether the path holds a name that may be any text.
+    pub(crate) fn has_name_in_path(self) -> bool {
+        const ROOTS: [&str; 6] =
+            ["/v1/locks/", "/v1/semaphores/", "/v1/elections/", "/v1/users/", "/v1/roles/", "/v1/cluster/members/"];
+        ROOTS.iter().any(|root| ROUTES[self.index()].path.starts_with(root))
+    }
+
     /// Streams have no HEAD: their length is unknown and their cost is the whole.
     fn streams(self) -> bool {
         matches!(self, Self::SnapshotGet | Self::WatchGet | Self::ElectionObserve)

@@ -212,11 +212,11 @@ impl Code {
             }
             Self::NamespaceExists => row(409, "namespace-exists", "Namespace exists").hint("PATCH changes its limits"),
             Self::LimitReached => {
-                row(507, "limit-reached", "Limit reached").hint("reads and deletes go on; PATCH /v1/namespaces/{name} raises it")
+                row(507, "limit-reached", "Limit reached")
             }
             Self::NotAVoter => row(409, "not-a-voter", "Not a voter").hint("promote the learner first"),
             Self::StorageFull => {
-                row(507, "storage-full", "Storage full").hint("delete keys or compact history; reads and deletes go on")
+                row(507, "storage-full", "Storage full")
             }
             Self::CostOverBurst => row(400, "cost-over-burst", "Cost over burst")
                 .hint("more than `burst` permits can never be had at once: raise `burst` or lower `cost`"),

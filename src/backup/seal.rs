@@ -39,7 +39,7 @@ enum Key {
 
 fn read_key(file: &Path) -> Result<Key, BackupError> {
     let shown = file.display();
-    let text = std::fs::read_to_string(file).map_err(|error| BackupError::Wanted(format!("{shown}: {error}")))?;
+    let text = crate::env::read_small_text(file).map_err(|error| BackupError::Wanted(format!("{shown}: {error}")))?;
     let text = text.trim_start_matches('\u{feff}');
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let Some(line) = lines.next() else { return Err(BackupError::Wanted(format!("{shown}: there is no key in it"))) };

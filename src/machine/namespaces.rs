@@ -246,6 +246,16 @@ impl Machines {
         self.readers.others.store(Arc::new(readers.collect()));
     }
 
+    /// Tells readers that one namespace was created or deleted.
+    fn publish_one(&self, id: NamespaceId) {
+        let known = self.readers.others.load();
+        let readers = match self.others.get(&id) {
+            Some(space) => known.update(id, space.machine.reader().within(id, &self.root.reader().cluster())),
+            None => known.without(&id),
+        };
+        self.readers.others.store(Arc::new(readers));
+    }
+
     /// Applies one log entry. After a fault the machines are not usable.
     ///
     /// # Errors
@@ -358,7 +368,7 @@ impl Machines {
                 machine.set_limits(*limits);
                 machine.publish();
                 self.put(*id, machine);
-                self.publish();
+                self.publish_one(*id);
             }
             (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => self.change(*id, |machine| {
                 machine.set_limits(*limits);
@@ -367,7 +377,7 @@ impl Machines {
                 if let Some(machine) = self.take(*id) {
                     under_way.elsewhere.remove(id);
                     under_way.ended.push((*id, machine));
-                    self.publish();
+                    self.publish_one(*id);
                 }
             }
             (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => {

@@ -140,14 +140,18 @@ pub fn permits(value: &[u8]) -> u64 {
 /// for many permits is not starved by later ones for few.
 #[must_use]
 pub fn holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
+    holders_by_permits(of, limit, sorted.iter().map(|claim| permits(&claim.value)))
+}
+
+/// Like `holders`, given the permits that each claim asks for.
+pub(crate) fn holders_by_permits(of: &ClaimName, limit: u64, wanted: impl Iterator<Item = u64>) -> usize {
     if of.kind != ClaimKind::Semaphore {
-        return sorted.len().min(1);
+        return wanted.take(1).count();
     }
     let mut used = 0_u64;
-    sorted
-        .iter()
-        .take_while(|claim| {
-            used = used.saturating_add(permits(&claim.value));
+    wanted
+        .take_while(|permits| {
+            used = used.saturating_add(*permits);
             used <= limit
         })
         .count()

@@ -229,3 +229,5 @@ pub const AUTH_REMEMBERED_S: u64 = 60;
 /// Versions that compaction released and a write took out of the index, until the block store is told; beyond
 /// that they wait for the trimmer. 24 bytes each.
 pub const OUTLIVED_MAX: usize = 1 << 20;
+/// `top` requests that count at the same time on one member; more are refused.
+pub(crate) const TOP_REQUESTS_MAX: usize = 8;

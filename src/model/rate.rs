@@ -1,4 +1,4 @@
-//! What a rate limit is made of. The policy travels with each request; the store keeps one timestamp.
+//! What a rate limit is made of. The policy travels with each request; the store keeps what is used up.
 
 use serde::{Deserialize, Serialize};
 

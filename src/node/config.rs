@@ -89,7 +89,7 @@ impl Layers {
         named: Option<&Path>,
     ) -> Result<Self, ConfigError> {
         let path = named.unwrap_or(Path::new(DEFAULT_FILE));
-        let file = match std::fs::read_to_string(path) {
+        let file = match crate::env::read_small_text(path) {
             Ok(text) => Some(ConfigFile { path: path.to_owned(), text }),
             Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(ConfigError::one(format!("{}: {error}", path.display()))),

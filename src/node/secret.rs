@@ -26,7 +26,7 @@ impl Secret {
     /// Without the white space around it, as editors leave it.
     pub(super) fn read(path: &Path) -> Result<Self, NodeError> {
         let wrong = |why: String| setting(format!("cluster-secret-file: {}: {why}", path.display()));
-        let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
+        let bytes = crate::env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
         let secret = bytes.trim_ascii();
         if secret.len() < BYTES_MIN {
             let hint = "`openssl rand -hex 32` makes a good one";

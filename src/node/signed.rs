@@ -26,7 +26,9 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// The keys that etcd's tokens are signed and verified by.
 pub(super) fn own_tokens(files: &OwnTokenFiles) -> Result<Arc<OwnTokens>, NodeError> {
     let failed = |problem: String| setting(format!("auth-token: {problem}"));
-    let read = |path: &PathBuf| std::fs::read(path).map_err(|error| failed(format!("{}: {error}", path.display())));
+    let read = |path: &PathBuf| {
+        crate::env::read_small_file(path).map_err(|error| failed(format!("{}: {error}", path.display())))
+    };
     let public = files.public.as_ref().map(read).transpose()?;
     let private = files.private.as_ref().map(read).transpose()?;
     OwnTokens::new(files.method, public.as_deref(), private.as_deref(), files.ttl).map(Arc::new).map_err(failed)
@@ -85,7 +87,7 @@ impl Lookup {
     }
 
     fn in_file(&self, path: &Path) -> Result<ProviderKeys, String> {
-        std::fs::read_to_string(path).map_err(|error| error.to_string())?.parse()
+        crate::env::read_small_text(path).map_err(|error| error.to_string())?.parse()
     }
 
     fn recalled(&self) -> Option<ProviderKeys> {

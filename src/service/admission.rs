@@ -146,6 +146,14 @@ impl Service {
         if grows { Ok(()) } else { Err(self.refused()) }
     }
 
+    pub(crate) fn admitted_bytes(&self) -> u64 {
+        self.inner.admission.taken.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn admission_limit(&self) -> u64 {
+        self.inner.admission.limit.load(Ordering::Relaxed)
+    }
+
     fn refused(&self) -> Failure {
         self.inner.parts.metrics.admission_refused.inc();
         Failure::not_proposed(Why::Overloaded)

@@ -18,6 +18,7 @@ mod leases;
 pub mod lessor;
 mod namespaces;
 mod past;
+mod queue_orders;
 mod queues;
 mod ratelimits;
 mod reads;
@@ -78,7 +79,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 /// The newest feature level that this release knows: the cluster's rises to it once all members do.
-pub const FEATURE_LEVEL_MAX: u32 = crate::machine::OWNERS_FEATURE_LEVEL;
+pub const FEATURE_LEVEL_MAX: u32 = crate::machine::FEATURE_LEVEL_MAX;
 
 /// The alarm of a member that serves, but whose log grows: it cannot write a snapshot.
 pub const SNAPSHOT_FAILED: &str = "snapshot-failed";

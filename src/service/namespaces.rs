@@ -5,7 +5,7 @@
 
 use super::shares::Share;
 use super::{Answer, Context, ReadOptions, Service};
-use crate::machine::{Reader, View};
+use crate::machine::{Reader, Stats, View};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
     Caller, Command, Failure, NamespaceCommand, NamespaceId, NamespaceLimits, Need, Rejection, Reply, Revision,
@@ -76,6 +76,14 @@ impl Service {
     #[must_use]
     pub fn namespace(&self) -> Option<&Arc<str>> {
         self.space.as_ref().map(|space| &space.name)
+    }
+
+    pub(crate) fn limits(&self) -> NamespaceLimits {
+        self.newest().limits()
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        self.newest().stats()
     }
 
     /// Of the default namespace, whose users and roles are the cluster's.
@@ -231,7 +239,7 @@ impl Service {
         settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
         self.newest().allows(&context.caller, &Need::Administer)?;
-        self.ensure_newest_level(context).await?;
+        self.ensure_owners_level(context).await?;
         let bytes = self.newest().limits().bytes;
         let limits =
             NamespaceLimits { bytes, keys: None, leases: None, history_ms: None, requests: None, watches: None };

@@ -125,7 +125,7 @@ impl Service {
         };
         let (range, to, leased) = (op.range, op.to, op.leased);
         let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
-        let mut size = 0;
+        let (mut keys, mut size) = (0, 0);
         loop {
             let page = self.diff(context, STALE, diff.clone()).await?.body;
             for difference in page.items {
@@ -134,21 +134,25 @@ impl Service {
                     continue;
                 }
                 size += difference.key.len() + difference.after.as_ref().map_or(0, |kv| kv.value.len());
-                plan.changes.push(difference);
-            }
-            let (keys, limit) = (count(&plan.changes), limits::REVERT_KEYS_MAX as u64);
-            if keys > limit {
-                return Err(Rejection::TooManyOps { what: TooMany::Keys, count: keys, limit }.into());
-            }
-            if size > limits::REVERT_BYTES_MAX {
-                let (bytes, limit) = (size as u64, limits::REVERT_BYTES_MAX as u64);
-                return Err(Rejection::TooLarge { bytes, limit }.into());
+                keys += 1;
+                // Beyond a limit the rest is only counted, so that the refusal has the real size.
+                if keys <= limits::REVERT_KEYS_MAX && size <= limits::REVERT_BYTES_MAX {
+                    plan.changes.push(difference);
+                }
             }
             diff.resume = page.next;
             if diff.resume.is_none() {
-                return Ok(self.answer(header, plan, false));
+                break;
             }
         }
+        if keys > limits::REVERT_KEYS_MAX {
+            let (count, limit) = (keys as u64, limits::REVERT_KEYS_MAX as u64);
+            return Err(Rejection::TooManyOps { what: TooMany::Keys, count, limit }.into());
+        }
+        if size > limits::REVERT_BYTES_MAX {
+            return Err(Rejection::TooLarge { bytes: size as u64, limit: limits::REVERT_BYTES_MAX as u64 }.into());
+        }
+        Ok(self.answer(header, plan, false))
     }
 
     /// Carries out a plan, whole, at one revision.
@@ -165,7 +169,7 @@ impl Service {
         if changes.iter().any(|change| change.after.is_some()) {
             self.ensure_disk_room()?;
         }
-        self.ensure_newest_level(context).await?;
+        self.ensure_owners_level(context).await?;
         let reverted = |change: Difference| Reverted {
             key: change.key,
             value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),

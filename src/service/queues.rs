@@ -7,9 +7,10 @@
 //! call made for itself goes when the call does.
 
 use super::{Answer, Context, Header, LeaseGrant, Service, timed_out, unknown_since};
+use crate::machine::View;
 use crate::model::{
-    Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, PutOp, RangeOp,
-    RangeSort, Rejection, Reply, Revision, SortOrder, Txn, Why,
+    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, PutOp,
+    RangeOp, Rejection, Reply, Revision, Txn, Why,
 };
 use crate::watch::{Closed, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
@@ -73,12 +74,6 @@ fn below(name: &Bytes) -> KeyRange {
     let mut start = name.to_vec();
     start.push(b'/');
     KeyRange::prefix(start)
-}
-
-/// The first or the last of a queue, created at most at some revision.
-fn end_of(range: KeyRange, order: SortOrder, created_at_most: Revision) -> RangeOp {
-    let max_create_revision = created_at_most;
-    RangeOp { sort: RangeSort::Create, order, limit: 1, max_create_revision, ..RangeOp::newest(range) }
 }
 
 fn created(key: &Bytes, revision: Revision) -> Compare {
@@ -159,13 +154,17 @@ impl Service {
         let hub = &self.hub()?;
         let mut own = hub.wait_key(entry.key.clone())?;
         let mut before = None;
-        let earlier = end_of(range.clone(), SortOrder::Descending, entry.token - 1);
+        let predecessor = |view: &View, revision| {
+            self.with_queue_order(view, &context.caller, range, revision, |order| {
+                let ahead = order.entries().partition_point(|other| other.token < entry.token);
+                order.entries().range(..ahead).next_back().cloned()
+            })
+        };
         // The answer is as good as a barrier for what was so at its revision. What this member has learned since then,
         // of entries that have gone, nobody has confirmed, and it may be as old as the answer was on its way.
         let mut confirmed = {
             let view = self.newest();
-            let then = RangeOp { revision: at, ..earlier.clone() };
-            view.compacted_revision() <= at && view.range(&context.caller, &then)?.kvs.is_empty()
+            view.compacted_revision() <= at && predecessor(&view, at)?.is_none()
         };
         loop {
             let view = self.newest();
@@ -173,7 +172,7 @@ impl Service {
             if there.is_none_or(|kv| kv.create_revision != entry.token) {
                 return Err(gone(entry));
             }
-            let Some(earlier) = view.range(&context.caller, &earlier)?.kvs.into_iter().next() else {
+            let Some(earlier) = predecessor(&view, view.revision())? else {
                 if !confirmed {
                     drop(view);
                     self.barrier(context).await?;
@@ -247,8 +246,14 @@ impl Service {
     pub async fn queue_first(&self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
         self.barrier(context).await?;
         let view = self.newest();
-        let first = view.range(&context.caller, &end_of(below(&name), SortOrder::Ascending, 0))?.kvs.into_iter().next();
+        let first = self.first_entry(&view, &context.caller, &below(&name))?;
         Ok(self.answer(self.header_at(view.revision()), first, false))
+    }
+
+    fn first_entry(&self, view: &View, caller: &Caller, range: &KeyRange) -> Result<Option<KeyValue>, Failure> {
+        let first =
+            self.with_queue_order(view, caller, range, view.revision(), |order| order.entries().front().cloned())?;
+        first.map_or(Ok(None), |first| view.get(caller, &first.key, 0))
     }
 
     /// Follows who is first. Who came and went between two looks may be passed over; the last state never is.
@@ -273,8 +278,7 @@ impl QueueObserver {
         }
         loop {
             let view = self.service.newest();
-            let op = end_of(self.range.clone(), SortOrder::Ascending, 0);
-            let first = view.range(&self.context.caller, &op)?.kvs.into_iter().next();
+            let first = self.service.first_entry(&view, &self.context.caller, &self.range)?;
             let revision = view.revision();
             drop(view);
             if let Some(kv) = first {

@@ -1,4 +1,4 @@
-//! Rate limits: one stored timestamp per key, below the hidden prefix; the policy comes with the request.
+//! Rate limits: one stored value per key, below the hidden prefix; the policy comes with the request.
 //! Only apply knows the time that counts, so a look goes through the log as a take does.
 
 use super::{Answer, Context, Service};

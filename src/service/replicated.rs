@@ -4,7 +4,7 @@
 //! Invariant: nothing that a level brings is proposed below it.
 
 use super::{Context, Service};
-use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::model::{Command, Failure, Rejection};
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ const LOOKS_BETWEEN: u32 = 10;
 const WITHIN: Duration = Duration::from_secs(10);
 /// How long a member may take to say which release it is of.
 const ABOUT: Duration = Duration::from_millis(500);
-/// The first release that knows the newest level.
-const SINCE_RELEASE: [u64; 3] = [0, 2, 0];
+/// Each level with the first release that supports it, newest first.
+const LEVELS: [(u32, [u64; 3]); 2] = [(FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FEATURE_LEVEL, [0, 2, 0])];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replicated {
@@ -35,7 +35,7 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
             until_asked = 0;
             continue;
         }
-        if service.newest().feature_level() < OWNERS_FEATURE_LEVEL {
+        if service.newest().feature_level() < FEATURE_LEVEL_MAX {
             if until_asked == 0 {
                 report(service.raise_feature_level().await);
                 until_asked = LOOKS_BETWEEN;
@@ -76,7 +76,7 @@ impl Service {
     ///
     /// # Errors
     /// `Invalid`: a member cannot follow yet.
-    pub(super) async fn ensure_newest_level(&self, context: &Context) -> Result<(), Failure> {
+    pub(super) async fn ensure_owners_level(&self, context: &Context) -> Result<(), Failure> {
         for tries in [true, false] {
             self.barrier(context).await?;
             if self.newest().feature_level() >= OWNERS_FEATURE_LEVEL {
@@ -90,23 +90,26 @@ impl Service {
         Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
     }
 
-    /// To the newest level, if every member is of a release that knows it: another could not follow the log any more.
+    /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
     async fn raise_feature_level(&self) -> Result<(), Failure> {
         let consensus = &self.inner.parts.consensus;
         let about = consensus.about_members(ABOUT).await;
-        let behind = consensus
-            .members()
-            .into_iter()
-            .find(|(id, _)| about.get(id).is_none_or(|about| !is_since(&about.version, SINCE_RELEASE)));
-        if let Some((_, member)) = behind {
-            tracing::debug!(member = %member.name, "the feature level waits for this member's new release");
+        let members = consensus.members().into_iter();
+        let levels = members
+            .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
+        let Some((level, member)) = levels.min() else { return Ok(()) };
+        if level <= self.newest().feature_level() {
+            tracing::debug!(member, "the feature level waits for this member's new release");
             return Ok(());
         }
-        let level = OWNERS_FEATURE_LEVEL;
         self.propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None).await?;
         tracing::info!(level, "all members can follow: the feature level rises, and former releases cannot come back");
         Ok(())
     }
+}
+
+fn supported_level(version: &str) -> u32 {
+    LEVELS.iter().find(|(_, release)| is_since(version, *release)).map_or(0, |(level, _)| *level)
 }
 
 /// The order of versions, as far as their numbers go.

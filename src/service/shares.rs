@@ -3,8 +3,10 @@
 //! Invariant: what is counted here is for this member alone, and forgotten with it and with the namespace.
 
 use super::admission::Taker;
+use super::auth::EntryRefusal;
+use super::queue_orders::QueueOrders;
 use super::{Service, millis};
-use crate::model::{Failure, NamespaceId, Why};
+use crate::model::NamespaceId;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,18 +20,29 @@ pub(super) struct Share {
     /// The first of its watches that wait for room for what they have to say: the others come after it.
     pub(super) first: tokio::sync::Mutex<()>,
     requests: Mutex<Allowance>,
+    pub(super) queue_orders: QueueOrders,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Shares(RwLock<BTreeMap<NamespaceId, Arc<Share>>>);
+pub(super) struct Shares(RwLock<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    shares: BTreeMap<NamespaceId, Arc<Share>>,
+    /// Shares of deleted namespaces are dropped each time the table doubles, so adding one takes constant time on average.
+    sweep_at: usize,
+}
 
 impl Shares {
     pub(super) fn of(&self, namespace: NamespaceId, is_there: impl Fn(NamespaceId) -> bool) -> Arc<Share> {
-        if let Some(share) = self.0.read().get(&namespace) {
+        if let Some(share) = self.0.read().shares.get(&namespace) {
             return Arc::clone(share);
         }
-        let mut shares = self.0.write();
-        shares.retain(|namespace, _| is_there(*namespace));
+        let Table { shares, sweep_at } = &mut *self.0.write();
+        if shares.len() >= *sweep_at {
+            shares.retain(|namespace, _| is_there(*namespace));
+            *sweep_at = 2 * shares.len();
+        }
         Arc::clone(shares.entry(namespace).or_default())
     }
 }
@@ -71,14 +84,11 @@ impl Service {
     }
 
     /// Counts a request.
-    ///
-    /// # Errors
-    /// `Overloaded`: the namespace has had as many in this second as it may.
-    pub(super) fn take_request(&self) -> Result<(), Failure> {
+    pub(super) fn take_request(&self) -> Result<(), EntryRefusal> {
         let Some(a_second) = self.newest().limits().requests else { return Ok(()) };
         let now = self.inner.parts.clock.monotonic();
         let may = self.share().requests.lock().take(a_second, now);
-        if may { Ok(()) } else { Err(Failure::not_proposed(Why::Overloaded)) }
+        if may { Ok(()) } else { Err(EntryRefusal::OverRate(self.clone())) }
     }
 }
 
@@ -99,6 +109,6 @@ mod tests {
         let first = shares.of(1, |_| true);
         assert!(Arc::ptr_eq(&first, &shares.of(1, |_| true)));
         shares.of(2, |id| id == 2);
-        assert_eq!(shares.0.read().len(), 1);
+        assert_eq!(shares.0.read().shares.len(), 1);
     }
 }

@@ -3,7 +3,7 @@
 use super::Lessor;
 use crate::machine::{Elsewhere, LeaseChange, Readers};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Revision, RevisionEvents};
+use crate::model::{NamespaceId, Revision, RevisionEvents};
 use crate::raft::Publisher;
 use crate::watch::Hubs;
 use std::sync::Arc;
@@ -36,5 +36,10 @@ impl Publisher for Watchers {
     fn follow(&self, readers: &Readers) {
         self.lessor.follow(readers);
         self.hubs.follow(readers);
+    }
+
+    fn remove_namespace(&self, namespace: NamespaceId, _: &Readers) {
+        self.lessor.remove_namespace(namespace);
+        self.hubs.remove_namespace(namespace);
     }
 }

@@ -1,6 +1,6 @@
 // Who may do what.
 import { useState } from "./vendor/hooks.js";
-import { ask, fields, get } from "./api.js";
+import { ask, deleteNamed, fields, get } from "./api.js";
 import { html } from "./html.js";
 import { Action, Curl, Empty, Problem, useLoaded } from "./parts.js";
 
@@ -78,7 +78,7 @@ function Users() {
       <thead><tr><th>Name</th><th>Roles</th><th></th></tr></thead>
       <tbody>${data.users.map((/** @type {User} */ user) => html`<tr key=${user.name}>
         <td>${user.name}</td><td>${user.roles.join(", ")}</td>
-        <td><${Action} act=${async () => (await ask("DELETE", `/v1/users/${encodeURIComponent(user.name)}`), again())} sure=${`Yes, delete ${user.name}`}>Delete<//></td>
+        <td><${Action} act=${async () => (await deleteNamed("/v1/users", user.name), again())} sure=${`Yes, delete ${user.name}`}>Delete<//></td>
       </tr>`)}</tbody>
     </table>`}
     ${data && html`<form class="row" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>

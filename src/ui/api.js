@@ -80,20 +80,35 @@ export const get = (path, query, signal) => ask("GET", path, { query, signal });
 /** @param {unknown} fields @returns {Options} */
 export const fields = (fields) => ({ headers: { "content-type": "application/json" }, body: JSON.stringify(fields) });
 
+const FRAGILE = /(^|\/)(\/|\.{1,2}(\/|$))|[\\\p{Cc}]/u;
+
+/** @param {string} base64 */
+const toBase64url = (base64) => base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+
 /**
- * Where a key is, whatever its bytes are: a browser would resolve `..` in a path.
+ * Deletes a claim or a user by its name, in an encoding that survives proxies.
+ * @param {string} root
+ * @param {string} name
+ * @param {string} [rest]
+ */
+export function deleteNamed(root, name, rest = "") {
+  const encoded = toBase64url(base64Of(new TextEncoder().encode(name)));
+  return ask("DELETE", `${root}/${encoded}${rest}`, { query: { name_encoding: "base64url" } });
+}
+
+/**
+ * Where a key is, whatever its bytes are: a browser would resolve `..` in a path, and a proxy merges slashes.
  * @param {{ key?: string, key_base64?: string }} entry
  * @param {string} [below]
  * @returns {{ path: string, query: Record<string, string | undefined> }}
  */
 export function placeOf({ key, key_base64 }, below = "/v1/kv/") {
-  const isPlain = key !== undefined && !/(^|\/)\.{1,2}(\/|$)/.test(key);
+  const isPlain = key !== undefined && !FRAGILE.test(key);
   if (isPlain) {
     return { path: below + encodeURIComponent(key).replaceAll("%2F", "/"), query: {} };
   }
   const base64 = key_base64 ?? base64Of(new TextEncoder().encode(key));
-  const path = base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-  return { path: below + path, query: { key_encoding: "base64url" } };
+  return { path: below + toBase64url(base64), query: { key_encoding: "base64url" } };
 }
 
 /** @param {Uint8Array} bytes */

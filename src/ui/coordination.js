@@ -1,6 +1,6 @@
 // Who holds what, who waits for it, and for how long.
 import { useState } from "./vendor/hooks.js";
-import { ask, get } from "./api.js";
+import { ask, deleteNamed, get } from "./api.js";
 import { duration } from "./format.js";
 import { html } from "./html.js";
 import { Action, Countdown, Curl, Empty, Problem, useLoaded } from "./parts.js";
@@ -39,10 +39,10 @@ function One({ kind, held, again }) {
   const one = held.holder ?? held.leader;
   const holders = held.holders ?? (one ? [one] : []);
   const waiters = held.waiters ?? held.candidates ?? [];
-  const path = `/v1/${kind.path}/${encodeURIComponent(held.name)}`;
+  const root = `/v1/${kind.path}`;
   const end = async () => {
-    if (kind.gives) await ask("DELETE", path);
-    else await Promise.all(holders.map(({ lease }) => ask("DELETE", `${path}/claims/${lease}`)));
+    if (kind.gives) await deleteNamed(root, held.name);
+    else await Promise.all(holders.map(({ lease }) => deleteNamed(root, held.name, `/claims/${lease}`)));
     again();
   };
   return html`<article class="card">

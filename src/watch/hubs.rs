@@ -82,6 +82,13 @@ impl Hubs {
         });
     }
 
+    /// Ends the watchers of a deleted namespace.
+    pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
+        if let Some(hub) = self.others.write().remove(&namespace) {
+            hub.end();
+        }
+    }
+
     /// Has every watcher look again at what it may see.
     pub fn nudge(&self) {
         self.root.nudge();

@@ -280,3 +280,26 @@ async fn a_holder_that_stood_still_cannot_overwrite_the_next_ones_work() {
         assert_eq!(client.get(&url).send().await.unwrap().text().await.unwrap(), "new", "round {round}");
     }
 }
+
+/// Long queues are answered from a cache of their order.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_queue_is_served_in_order_while_waiters_leave() {
+    let node = Node::start().await;
+    let client = reqwest::Client::new();
+    for (path, options, holders) in [("locks/l", "", 1), ("semaphores/s", "&limit=3", 3), ("elections/e", "", 1)] {
+        let mut queue = Vec::new();
+        for _ in 0..40 {
+            let (_, claim) = post(&client, format!("{}/v1/{path}?enqueue&ttl=1h{options}", node.url())).await;
+            queue.push(format!("{}/v1/{path}/claims/{}", node.url(), claim["lease"].as_str().unwrap()));
+        }
+        let read = async |url: String| client.get(url).send().await.unwrap().json::<Value>().await.unwrap();
+        while queue.len() > holders + 3 {
+            client.delete(queue.remove(holders + 1)).send().await.unwrap();
+            let next = read(format!("{}?wait=30s", queue[holders]));
+            let (next, _) = tokio::join!(next, client.delete(queue.remove(0)).send());
+            assert_eq!(next["state"], "held", "{path}");
+            assert_eq!(read(queue[holders].clone()).await["state"], "waiting", "{path}");
+            assert_eq!(read(queue[queue.len() - 1].clone()).await["position"], queue.len() - 1, "{path}");
+        }
+    }
+}

@@ -412,7 +412,10 @@ async fn streamed(answer: Response, method: &MethodDescriptor, service: Service,
             }
         }
     });
-    answered(StatusCode::OK, Body::from_stream(lines.boxed()))
+    let mut response = answered(StatusCode::OK, Body::from_stream(lines.boxed()));
+    // Otherwise nginx holds events back until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
 }
 
 fn line(output: &MessageDescriptor, message: Chunks) -> Result<Bytes, Status> {

@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn probed(raw: &str, checks: &[Check]) -> (u16, String) {
-        let query = Query::parse_repeating(Some(raw), &PROBE, REPEATABLE).unwrap();
+        let query = Query::parse_with(Some(raw), &PROBE, &[], REPEATABLE).unwrap();
         probe(&query, "readyz", checks).map(|(status, page)| (status.as_u16(), page)).unwrap()
     }
 

@@ -9,6 +9,7 @@ use super::ttl::{lease_id, ttl_ms};
 use super::txn::stored_type;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::json::Writer;
+use crate::api::limits::admit;
 use crate::api::problem::Problem;
 use crate::api::receive::{Reader, too_large};
 use crate::api::status::{Applied, Code};
@@ -52,7 +53,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let prefix = Bytes::copy_from_slice(query.bytes("prefix").unwrap_or_default());
     let context = call.context(&query)?;
     let mut reader = Reader::new(call)?;
-    call.admission = Some(call.service.admit(ROOM_BYTES)?);
+    call.admission = Some(admit(&call.service, ROOM_BYTES)?);
     let (done, batch) = (Done::default(), Batch::default());
     let mut import = Import { on_conflict, prefix, context, done, batch, room: ROOM_BYTES };
     let outcome = import.run(call, &mut reader).await;
@@ -124,7 +125,7 @@ impl Import {
                 self.line(call, reader, number, &line).await?;
             }
             if lines.pending() > line_max {
-                return Err(too_large(line_max).count("line", number + 1));
+                return Err(too_large("line", None, line_max).count("line", number + 1));
             }
             // A line is held as it came and as it is read.
             self.make_room(call, 2 * lines.pending() + self.batch.bytes)?;
@@ -144,7 +145,7 @@ impl Import {
             self.room = bytes.max(2 * self.room);
             // Given back first: who holds a part can never have all, which is what the longest line may need.
             call.admission = None;
-            call.admission = Some(call.service.admit(self.room)?);
+            call.admission = Some(admit(&call.service, self.room)?);
         }
         Ok(())
     }
@@ -167,7 +168,7 @@ impl Import {
         };
         let max = call.state.options.request_bytes_max;
         if put.value.len() > max {
-            return Err(too_large(max).count("line", number));
+            return Err(too_large("value", Some(put.value.len() as u64), max).count("line", number));
         }
         let bytes = put.key.len() + put.value.len();
         let full = self.batch.puts.len() == BATCH_ENTRIES || self.batch.bytes + bytes > BATCH_BYTES;

@@ -20,7 +20,7 @@ pub(crate) const KEY_ENCODING: &[&str] = &["key_encoding"];
 
 /// The key behind the route's fixed part.
 pub(crate) fn from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
-    let is_base64 = query.choice("key_encoding", &[("percent", false), ("base64url", true)])?.unwrap_or(false);
+    let is_base64 = is_base64(query, "key_encoding")?;
     let key = if raw.contains('%') {
         let decoded = percent_decode(raw);
         Bytes::from(decoded.ok_or_else(|| Problem::parameter("key", "the key has a malformed percent escape"))?)
@@ -34,11 +34,26 @@ pub(crate) fn from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
     checked(key.into())
 }
 
+fn is_base64(query: &Query, parameter: &str) -> Result<bool, Problem> {
+    Ok(query.choice(parameter, &[("percent", false), ("base64url", true)])?.unwrap_or(false))
+}
+
 /// The name in a path: what stands between the route's fixed part and the next slash.
+pub(super) fn decode_name(call: &Call, parameter: &str) -> Result<String, Problem> {
+    let bytes = percent_decode(call.raw_key().split('/').next().unwrap_or_default());
+    let (bytes, encoding) = if is_base64(&Query::parse_one(call.parts.uri.query(), "name_encoding")?, "name_encoding")?
+    {
+        (bytes.and_then(|bytes| BASE64URL.decode(bytes).ok()), "base64url")
+    } else {
+        (bytes, "percent")
+    };
+    let name = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    name.ok_or_else(|| Problem::parameter(parameter, format!("the name is not {encoding}-encoded UTF-8")))
+}
+
+/// Like `decode_name`, but refuses an empty name.
 pub(super) fn named(call: &Call, parameter: &str, what: &str) -> Result<String, Problem> {
-    let text = call.raw_key().split('/').next().unwrap_or_default();
-    let decoded = percent_decode(text).and_then(|bytes| String::from_utf8(bytes).ok());
-    let named = decoded.filter(|name| !name.is_empty());
+    let named = Some(decode_name(call, parameter)?).filter(|name| !name.is_empty());
     named.ok_or_else(|| Problem::parameter(parameter, format!("the path names no {what}")))
 }
 

@@ -60,7 +60,8 @@ pub(super) fn metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
     if node.raw.len() > LEASE_METADATA_BYTES_MAX {
         let limit = LEASE_METADATA_BYTES_MAX;
         let problem = format!("`metadata` is {} bytes of JSON, the limit is {limit}", node.raw.len());
-        return Err(Problem::new(Code::TooLarge, problem).count("limit_bytes", limit as u64));
+        let problem = Problem::new(Code::TooLarge, problem).count("limit_bytes", limit as u64);
+        return Err(problem.hint("keep the data in a key, and name that key here; this limit is fixed"));
     }
     Ok(Some(Bytes::copy_from_slice(node.raw)))
 }

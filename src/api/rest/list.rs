@@ -24,6 +24,7 @@ use hyper::{Response, StatusCode};
 use std::io;
 use std::sync::Arc;
 
+const TENURE_COUNT: HeaderName = HeaderName::from_static("tenure-count");
 pub(super) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 pub(super) const NDJSON: &str = "application/x-ndjson";
 /// Entries per page of a stream: enough to be cheap, few enough to be answered soon.
@@ -253,7 +254,12 @@ fn link(call: &Call, cursor: &str) -> String {
 async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: Listing) -> Outcome {
     let mut op = listing.op;
     op.limit = STREAM_PAGE.min(listing.limit.unwrap_or(u64::MAX));
-    let answer = call.service.list(&context, read, op.clone()).await?;
+    // Counting ignores `modified_after`.
+    let answer = call
+        .service
+        .list(&context, read, ListOp { count: op.modified_after.is_none() && op.resume.is_none(), ..op.clone() })
+        .await?;
+    let count = answer.body.count.map(|count| count.min(listing.limit.unwrap_or(u64::MAX)));
     let header = answer.header.clone();
     op.revision = answer.body.revision;
     let first = lines(&call.service, &answer.body, op.keys_only);
@@ -278,6 +284,7 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
     headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
+    headers.extend(count.map(|count| (TENURE_COUNT, HeaderValue::from(count))));
     Ok(Answered { header: Some(header), response })
 }
 

@@ -33,12 +33,25 @@ pub(crate) struct Query {
 }
 
 impl Query {
+    #[cfg(test)]
     pub(crate) fn parse(raw: Option<&str>, names: &Names) -> Result<Self, Problem> {
-        Self::parse_repeating(raw, names, &[])
+        Self::parse_with(raw, names, &[], &[])
     }
 
-    /// As `parse`, where some names may be given more than once.
-    pub(crate) fn parse_repeating(raw: Option<&str>, names: &Names, repeatable: &[&str]) -> Result<Self, Problem> {
+    /// Parses one parameter, and ignores all others.
+    pub(super) fn parse_one(raw: Option<&str>, name: &str) -> Result<Self, Problem> {
+        let is_wanted =
+            |part: &&str| part.split('=').next().and_then(form_decode).is_some_and(|found| found == name.as_bytes());
+        Self::parse_with(raw.unwrap_or_default().split('&').find(is_wanted), &Names { allowed: &[] }, &[name], &[])
+    }
+
+    /// Accepts `names` and `more_names`. Only those in `repeatable` may be given more than once.
+    pub(crate) fn parse_with(
+        raw: Option<&str>,
+        names: &Names,
+        more_names: &[&str],
+        repeatable: &[&str],
+    ) -> Result<Self, Problem> {
         let mut query = Self::default();
         let Some(raw) = raw else { return Ok(query) };
         for part in raw.split('&').filter(|part| !part.is_empty()) {
@@ -49,7 +62,7 @@ impl Query {
             let name = form_decode(name).and_then(|name| String::from_utf8(name).ok());
             let name =
                 name.ok_or_else(|| Problem::parameter(part, "a parameter's name is not valid percent-encoded UTF-8"))?;
-            if !names.allowed.iter().any(|group| group.contains(&&*name)) {
+            if !names.allowed.iter().any(|group| group.contains(&&*name)) && !more_names.contains(&&*name) {
                 return Err(unknown(&name, names.allowed.iter().copied().flatten().copied()));
             }
             if !repeatable.contains(&&*name) && query.pairs.iter().any(|(known, _)| *known == name) {
@@ -323,9 +336,9 @@ mod tests {
 
     #[test]
     fn only_what_may_be_repeated_is() {
-        let query = Query::parse_repeating(Some("prefix=a&limit=1&prefix=&prefix"), &NAMES, &["prefix"]).unwrap();
+        let query = Query::parse_with(Some("prefix=a&limit=1&prefix=&prefix"), &NAMES, &[], &["prefix"]).unwrap();
         assert_eq!(query.all("prefix").collect::<Vec<_>>(), [&b"a"[..], b"", b""]);
-        assert!(Query::parse_repeating(Some("limit=1&limit=1"), &NAMES, &["prefix"]).is_err());
+        assert!(Query::parse_with(Some("limit=1&limit=1"), &NAMES, &[], &["prefix"]).is_err());
     }
 
     #[test]

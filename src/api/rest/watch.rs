@@ -184,7 +184,7 @@ mod tests {
     use crate::api::status::Code;
 
     fn query(raw: &str) -> Query {
-        Query::parse_repeating(Some(raw), &GET, REPEATABLE).unwrap()
+        Query::parse_with(Some(raw), &GET, &[], REPEATABLE).unwrap()
     }
 
     #[test]

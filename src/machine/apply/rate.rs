@@ -1,12 +1,13 @@
 //! Rate limits: GCRA in integers, on log time. What is stored is when the limit will be full again, in
-//! nanoseconds; what is not stored is full.
+//! nanoseconds, and from feature level 4 on also the time and the rate of the last take. What is not stored is full.
 //!
 //! Invariants: within any span of time no more is allowed than the burst and one permit per interval;
 //! a refusal and a look write nothing; the decision depends on log time only, never on when a stored
-//! timestamp's lease is ended.
+//! timestamp's lease is ended; a client that waits as long as a refusal says gets its permit, unless another takes it.
 
 use super::work::Work;
 use super::write::Write;
+use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::stop::Stop;
 use crate::model::{LeaseChoice, LeaseId, OpReply, Rate, limits};
 use bytes::Bytes;
@@ -41,26 +42,54 @@ fn take(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> Verdict {
     }
 }
 
+/// The stored value from feature level 4 on.
+fn encode_state(full_at_ns: u64, now_ns: u64, rate: Rate) -> String {
+    format!("{full_at_ns} {now_ns} {}", rate.interval_ns)
+}
+
+/// When the limit is full again under `rate`, which may differ from the rate that `stored` was written with.
+///
+/// The permits that were missing after the last take come back at the new rate, but never later than at the old one:
+/// the stored value expires then.
+fn full_at_under(rate: Rate, stored: &str, now_ns: u64) -> u64 {
+    let refill_ns = rate.refill_ns().unwrap_or(u64::MAX);
+    let numbers: Option<Vec<u64>> = stored.splitn(3, ' ').map(|number| number.parse().ok()).collect();
+    match numbers.unwrap_or_default()[..] {
+        [full_at_ns, taken_at_ns, interval_ns @ 1..=u64::MAX] => {
+            let debt_ns = u128::from(full_at_ns.saturating_sub(taken_at_ns));
+            let debt_ns = (debt_ns * u128::from(rate.interval_ns)).div_ceil(u128::from(interval_ns));
+            let debt_ns = u64::try_from(debt_ns).unwrap_or(u64::MAX).min(refill_ns);
+            // A value from a backup or an import can lie ahead of this cluster's log time.
+            if taken_at_ns > now_ns { 0 } else { full_at_ns.min(taken_at_ns.saturating_add(debt_ns)) }
+        }
+        // A value from before level 4 cannot be converted. It counts only if this rate could have produced it.
+        [full_at_ns] if full_at_ns.saturating_sub(now_ns) <= refill_ns => full_at_ns,
+        _ => 0,
+    }
+}
+
 impl Work<'_> {
     pub(super) fn rate_take(&mut self, key: &Bytes, rate: Rate, cost: u64, lease: LeaseId) -> Result<OpReply, Stop> {
         let indexed = self.indexed(key);
         let live = indexed.as_deref().filter(|key| key.head.is_live());
-        let stored = match live {
-            None => 0,
-            Some(key) => {
-                let stored = self.source().value(key)?;
-                // Whatever else somebody wrote there is taken for full.
-                std::str::from_utf8(&stored).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
-            }
-        };
+        let stored = live.map(|key| self.source().value(key)).transpose()?.unwrap_or_default();
+        // Whatever else somebody wrote there is taken for full.
+        let stored = std::str::from_utf8(&stored).unwrap_or_default();
         let now_ns = self.machine.root.numbers.now_ms.saturating_mul(NS_PER_MS);
-        let verdict = take(stored, now_ns, rate, cost);
+        let stores_rate = self.machine.root.numbers.feature_level >= FEATURE_LEVEL_0_3;
+        let full_at_ns = if stores_rate { full_at_under(rate, stored, now_ns) } else { stored.parse().unwrap_or(0) };
+        let verdict = take(full_at_ns, now_ns, rate, cost);
         if verdict.allowed && cost > 0 {
             let ttl_ms = verdict.reset_ns.div_ceil(NS_PER_MS).max(limits::LEASE_TTL_MIN_MS);
+            let value = if stores_rate {
+                encode_state(verdict.full_at_ns, now_ns, rate)
+            } else {
+                verdict.full_at_ns.to_string()
+            };
             self.write(Write {
                 key,
                 old: indexed.as_deref(),
-                value: verdict.full_at_ns.to_string().into(),
+                value: value.into(),
                 content_type: None,
                 lease: LeaseChoice::Implicit { id: lease, ttl_ms },
             })?;

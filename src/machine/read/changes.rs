@@ -2,7 +2,8 @@
 //!
 //! The index knows below which of its nodes something has changed since a revision, so a look over the range costs no
 //! more than what has. How far back to look is not known before: each look goes further than the one before it, until
-//! there is enough.
+//! there is enough. For a late page of a large range that would visit most keys again, and reading the stored history
+//! backwards is cheaper. Neither cost is known before, so the two ways take turns with a growing budget.
 
 use super::Source;
 use super::authority::Authorized;
@@ -15,6 +16,8 @@ use std::collections::BTreeMap;
 /// How many revisions the first look covers for each change that is wanted, and by how much the next one has more.
 const REVISIONS_FOR_EACH: i64 = 4;
 const FURTHER: i64 = 16;
+/// Reading one stored record costs about as much as visiting so many keys in the index.
+const KEYS_PER_RECORD: usize = 16;
 
 /// By revision, and number in it.
 type Found<'a> = BTreeMap<(Revision, u32), (&'a KeyRecord, Place)>;
@@ -23,20 +26,19 @@ impl Source<'_> {
     pub(crate) fn changes(&self, op: Authorized<&ChangesOp>) -> Result<ChangesPage, Stop> {
         let op = op.get();
         let (compacted, current) = (self.root.numbers.compacted, self.root.numbers.revision);
-        let before = op.before.unwrap_or((Revision::MAX, 0));
+        let before = op.before.unwrap_or((Revision::MAX, 0)).min((current + 1, 0));
         let limit = usize::try_from(op.limit.max(1)).unwrap_or(usize::MAX - 1);
-        // What was written at the compacted revision itself is told of, too.
-        let end = compacted.saturating_sub(1).max(0);
-        let newest = before.0.min(current);
-        let mut span = i64::try_from(limit).unwrap_or(i64::MAX).saturating_mul(REVISIONS_FOR_EACH);
+        // One more than wanted tells that there is more.
+        let count = limit.saturating_add(1);
+        let mut records_max = count.saturating_mul(4);
         let found = loop {
-            let above = newest.saturating_sub(span).max(end);
-            // One more than wanted tells that there is more.
-            let found = self.newest_changes(op, above, before, limit + 1);
-            if found.len() > limit || above == end {
+            if let Some(found) = self.search_index(op, before, count, records_max.saturating_mul(KEYS_PER_RECORD)) {
                 break found;
             }
-            span = span.saturating_mul(FURTHER);
+            if let Some(found) = self.search_history(op, before, count, records_max)? {
+                break found;
+            }
+            records_max = records_max.saturating_mul(4);
         };
         let (mut page, mut bytes) = (ChangesPage { compacted_revision: compacted, ..ChangesPage::default() }, 0);
         let mut last = None;
@@ -54,11 +56,86 @@ impl Source<'_> {
         Ok(page)
     }
 
+    /// The newest `count` changes before a place. Returns `None` if a look would visit more than `keys_max` keys.
+    fn search_index(
+        &self,
+        op: &ChangesOp,
+        before: (Revision, u32),
+        count: usize,
+        keys_max: usize,
+    ) -> Option<Found<'_>> {
+        // What was written at the compacted revision itself is told of, too.
+        let end = self.root.numbers.compacted.saturating_sub(1).max(0);
+        let mut span = i64::try_from(count).unwrap_or(i64::MAX).saturating_mul(REVISIONS_FOR_EACH);
+        loop {
+            let above = before.0.saturating_sub(span).max(end);
+            let found = self.newest_changes(op, above, before, count, keys_max)?;
+            if found.len() == count || above == end {
+                return Some(found);
+            }
+            span = span.saturating_mul(FURTHER);
+        }
+    }
+
+    /// The same from the stored records. Returns `None` after `records_max` records and revisions.
+    fn search_history(
+        &self,
+        op: &ChangesOp,
+        before: (Revision, u32),
+        count: usize,
+        records_max: usize,
+    ) -> Result<Option<Found<'_>>, Stop> {
+        let (mut found, oldest) = (Found::new(), self.root.numbers.compacted.max(1));
+        let (mut main, mut sub) = before;
+        for _ in 0..records_max {
+            if found.len() == count || (main, sub) <= (oldest, 0) {
+                return Ok(Some(found));
+            }
+            if sub == 0 {
+                main -= 1;
+                sub = self.count_writes(main)?;
+                continue;
+            }
+            sub -= 1;
+            let record = self.root.values.store.get(main, sub)?.filter(|record| op.range.shows(&record.key));
+            let Some(key) = record.and_then(|record| self.root.index.get(&record.key)) else { continue };
+            let place = key.versions_upto(main).take_while(|place| place.main == main).find(|place| place.sub == sub);
+            found.extend(place.map(|place| ((main, sub), (&**key, place))));
+        }
+        Ok(None)
+    }
+
+    /// A revision's writes are numbered from 0 without gaps, so a binary search finds how many there are.
+    fn count_writes(&self, revision: Revision) -> Result<u32, Stop> {
+        let exists = |sub| self.root.values.store.get(revision, sub).map(|record| record.is_some());
+        let (mut low, mut high) = (0, 1_u32);
+        while exists(high)? {
+            (low, high) = (high + 1, high.saturating_mul(2));
+        }
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if exists(middle)? { (middle + 1, high) } else { (low, middle) };
+        }
+        Ok(low)
+    }
+
     /// At most `count`, of those above a revision and before a place.
-    fn newest_changes(&self, op: &ChangesOp, above: Revision, before: (Revision, u32), count: usize) -> Found<'_> {
+    fn newest_changes(
+        &self,
+        op: &ChangesOp,
+        above: Revision,
+        before: (Revision, u32),
+        count: usize,
+        keys_max: usize,
+    ) -> Option<Found<'_>> {
         let mut found = Found::new();
         let parts = op.range.visible_parts().into_iter();
-        for key in parts.flat_map(|part| self.root.index.iter(&part, Direction::Forward, above)) {
+        let mut changed = parts.flat_map(|part| self.root.index.iter(&part, Direction::Forward, above));
+        let keys: Vec<_> = changed.by_ref().take(keys_max).collect();
+        if changed.next().is_some() {
+            return None;
+        }
+        for key in keys {
             for place in key.versions_upto(before.0).take_while(|place| place.main > above) {
                 let at = (place.main, place.sub);
                 if at >= before {
@@ -74,6 +151,6 @@ impl Source<'_> {
                 found.insert(at, (&**key, place));
             }
         }
-        found
+        Some(found)
     }
 }

@@ -10,12 +10,14 @@ mod events;
 mod extent;
 mod history;
 mod list;
+mod queue;
 mod range;
 mod view;
 mod when;
 
 pub use authority::{Authorized, Request};
 pub(crate) use events::event;
+pub(crate) use queue::{QueueOrder, Queued};
 pub(crate) use range::{Live, live_in};
 pub use view::{Credentials, KeyInfo, LeaseInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
 

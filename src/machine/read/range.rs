@@ -34,11 +34,11 @@ pub(crate) fn live_in<'a>(
     }
     parts
         .into_iter()
-        .flat_map(move |part| root.index.iter(&part, direction, newer_than))
+        .flat_map(move |part| root.index.iter(&part, direction, newer_than).skip_deleted_by(revision))
         .filter_map(move |key| live_at(key, revision).filter(|live| live.place.main > newer_than))
 }
 
-fn live_at(key: &Arc<KeyRecord>, revision: Revision) -> Option<Live<'_>> {
+pub(super) fn live_at(key: &Arc<KeyRecord>, revision: Revision) -> Option<Live<'_>> {
     let place = key.at(revision).filter(|place| !place.tombstone)?;
     Some(Live { key, place })
 }

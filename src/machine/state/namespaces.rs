@@ -15,6 +15,9 @@ pub(crate) struct Namespaces {
     by_name: OrdMap<Arc<str>, NamespaceId>,
     /// Each in one of them.
     by_host: OrdMap<Arc<str>, NamespaceId>,
+    /// The reverse of `by_name` and `by_host`.
+    names: OrdMap<NamespaceId, Arc<str>>,
+    hosts: OrdMap<NamespaceId, BTreeSet<Arc<str>>>,
     /// The number that was given last.
     last: NamespaceId,
 }
@@ -46,7 +49,7 @@ impl Namespaces {
     }
 
     pub(crate) fn name_of(&self, id: NamespaceId) -> Option<&Arc<str>> {
-        self.iter().find(|(_, known)| *known == id).map(|(name, _)| name)
+        self.names.get(&id)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, NamespaceId)> {
@@ -62,7 +65,7 @@ impl Namespaces {
     }
 
     pub(crate) fn hosts_of(&self, id: NamespaceId) -> impl Iterator<Item = &Arc<str>> {
-        self.by_host.iter().filter(move |(_, of)| **of == id).map(|(host, _)| host)
+        self.hosts.get(&id).into_iter().flatten()
     }
 
     pub(crate) fn create(&mut self, name: &str, hosts: &[String], sum: &mut Sum) -> Result<NamespaceId, Rejection> {
@@ -97,20 +100,21 @@ impl Namespaces {
 
     fn put_host(&mut self, host: Arc<str>, id: NamespaceId, sum: &mut Sum) {
         let hash = hash_of_host(&host, id);
+        self.hosts.entry(id).or_default().insert(Arc::clone(&host));
         if self.by_host.insert(host, id).is_none() {
             sum.add(hash);
         }
     }
 
     fn drop_hosts(&mut self, id: NamespaceId, sum: &mut Sum) {
-        for host in self.hosts_of(id).cloned().collect::<Vec<_>>() {
+        for host in self.hosts.remove(&id).unwrap_or_default() {
             self.by_host.remove(&host);
             sum.remove(hash_of_host(&host, id));
         }
     }
 
     pub(crate) fn delete(&mut self, id: NamespaceId, sum: &mut Sum) -> Result<(), Rejection> {
-        let name = self.name_of(id).cloned().ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()))?;
+        let name = self.names.remove(&id).ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()))?;
         self.by_name.remove(&name);
         sum.remove(hash_of(&name, id));
         self.drop_hosts(id, sum);
@@ -119,6 +123,7 @@ impl Namespaces {
 
     fn put(&mut self, name: Arc<str>, id: NamespaceId, sum: &mut Sum) {
         sum.add(hash_of(&name, id));
+        self.names.insert(id, Arc::clone(&name));
         self.by_name.insert(name, id);
     }
 
@@ -166,6 +171,7 @@ impl Namespaces {
     /// the host names that are free; answers of each its number here and in the backup.
     pub(crate) fn succeed(&mut self, backup: &Self, sum: &mut Sum) -> Vec<(NamespaceId, NamespaceId)> {
         let former = std::mem::take(&mut self.by_name);
+        self.names.clear();
         former.iter().for_each(|(name, id)| sum.remove(hash_of(name, *id)));
         let ended: Vec<_> = former.iter().filter(|(name, _)| backup.find(name).is_none()).map(|(_, id)| *id).collect();
         ended.into_iter().for_each(|id| self.drop_hosts(id, sum));

@@ -15,6 +15,8 @@ mod model;
 mod namespaces;
 mod owners;
 mod past;
+mod queues;
+mod rates;
 mod renew;
 mod support;
 mod upkeep;

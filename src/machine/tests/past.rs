@@ -297,3 +297,24 @@ fn what_is_tried_out_leaves_no_trace() {
     assert_eq!(trial.outcome.result, rig.command(command), "it says what would happen");
     assert!(view.try_out(&propose(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
 }
+
+/// Small pages of so many keys come from the stored history, and one large page from the index.
+#[test]
+fn small_pages_of_a_long_log_add_up_to_the_whole() {
+    let mut rig = Rig::new();
+    for writes in 1..60 {
+        rig.ops((0..writes).map(|at| put(&format!("{}/{writes}/{at}", at % 2), "v")).collect()).unwrap();
+    }
+    rig.delete(KeyRange::prefix("0/"));
+    rig.command(Command::Compact { revision: 10 }).unwrap();
+    rig.trim();
+    let view = rig.machine.reader().view();
+    let read = |before, limit| {
+        view.changes(&Caller::System, &ChangesOp { range: KeyRange::prefix("0/"), before, limit, keys_only: false })
+            .unwrap()
+    };
+    let pages = std::iter::successors(Some(read(None, 3)), |page| page.next.map(|next| read(Some(next), 3)));
+    let paged: Vec<_> = pages.flat_map(|page| page.items).collect();
+    assert!(paged.len() > 1000);
+    assert!(format!("{paged:?}") == format!("{:?}", read(None, 10_000).items));
+}

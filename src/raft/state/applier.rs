@@ -42,6 +42,10 @@ pub trait Publisher: Debug + Send + Sync + 'static {
     fn elsewhere(&self, told: &Elsewhere);
     /// Other namespaces have ended, or their states were replaced.
     fn follow(&self, readers: &Readers);
+    /// One namespace was deleted, and nothing happened to the others.
+    fn remove_namespace(&self, _namespace: NamespaceId, readers: &Readers) {
+        self.follow(readers);
+    }
 }
 
 /// How far this member has applied.
@@ -398,8 +402,8 @@ impl Applier {
         }
         elsewhere.iter().for_each(|told| self.publisher.elsewhere(told));
         if !ended.is_empty() {
+            ended.iter().for_each(|(id, _)| self.publisher.remove_namespace(*id, &self.readers));
             self.note_ended(ended);
-            self.publisher.follow(&self.readers);
         }
         self.note_applied(at, batch, (bytes, applied.revision));
         Ok(Step::Done(Outcomes(applied.outcomes)))

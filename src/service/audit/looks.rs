@@ -7,6 +7,7 @@ use super::heaviest::{Heaviest, Heavy};
 use super::latency::Latencies;
 use super::trail::{Ending, On};
 use crate::model::KeyRange;
+use crate::model::limits::TOP_REQUESTS_MAX;
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -15,8 +16,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// At once; each costs every request some time.
-const LOOKS_MAX: usize = 8;
 const KEYS: usize = 512;
 const CLIENTS: usize = 256;
 /// A longer key counts by its beginning.
@@ -117,7 +116,7 @@ impl Looks {
     /// `None`: as many look as may.
     pub(super) fn begin(self: &Arc<Self>) -> Option<Look> {
         let mut rounds = self.rounds.write();
-        if rounds.len() >= LOOKS_MAX {
+        if rounds.len() >= TOP_REQUESTS_MAX {
             return None;
         }
         let round = Arc::new(Round(Mutex::new(Some(Counts::new()))));
@@ -307,7 +306,7 @@ mod tests {
     fn few_may_look_at_once_and_what_ends_later_costs_nothing() {
         let looks = Arc::new(Looks::default());
         let mut all: Vec<Look> = std::iter::from_fn(|| looks.begin()).collect();
-        assert_eq!(all.len(), LOOKS_MAX);
+        assert_eq!(all.len(), TOP_REQUESTS_MAX);
         let under_way = looks.rounds();
         all.pop();
         assert!(looks.begin().is_some());

@@ -226,7 +226,7 @@ impl Service {
     }
 
     pub async fn key_delete(&self, context: &Context, id: KeyId) -> Result<Answer<i64>, Failure> {
-        self.ensure_newest_level(context).await?;
+        self.ensure_owners_level(context).await?;
         self.change_auth(context, AuthCommand::KeyDelete { id }).await
     }
 
@@ -254,7 +254,7 @@ impl Service {
         if changes.is_empty() {
             return Ok(self.answer(self.header(), self.newest().auth().1, false));
         }
-        self.ensure_newest_level(context).await?;
+        self.ensure_owners_level(context).await?;
         self.change_auth(context, AuthCommand::All { changes }).await
     }
 }

@@ -7,7 +7,7 @@
 use super::password::Attempt;
 use super::{AUTHENTICATE, Shown, Signed, jwt, refused};
 use crate::machine::{Credentials, OWNERS_FEATURE_LEVEL};
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
 use crate::service::{Context, Service};
 use jwt::{Bearer, OfNamespace};
 use std::net::IpAddr;
@@ -28,6 +28,29 @@ fn namespace_of(token: &str) -> Option<OfNamespace<'_>> {
     token.strip_prefix(MARK)?.split_once('.').map(|(name, _)| OfNamespace::Named(name))
 }
 
+/// Why a request was not let in.
+#[derive(Debug)]
+pub(crate) enum EntryRefusal {
+    /// This namespace has had as many requests in this second as it may.
+    OverRate(Service),
+    Failed(Failure),
+}
+
+impl EntryRefusal {
+    pub(crate) fn to_failure(&self) -> Failure {
+        match self {
+            Self::OverRate(_) => Failure::not_proposed(Why::Overloaded),
+            Self::Failed(failure) => failure.clone(),
+        }
+    }
+}
+
+impl From<Failure> for EntryRefusal {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
 impl Service {
     /// Who asks, and the service of the namespace that is meant: the one that the request names, or else its token's.
     ///
@@ -39,6 +62,16 @@ impl Service {
         shown: Shown<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Self), Failure> {
+        self.try_enter(named, shown, from).await.map_err(|refusal| refusal.to_failure())
+    }
+
+    /// Like `enter`, but tells a namespace's request limit from other overload.
+    pub(crate) async fn try_enter(
+        &self,
+        named: Option<&str>,
+        shown: Shown<'_>,
+        from: Option<IpAddr>,
+    ) -> Result<(Bearer, Self), EntryRefusal> {
         let own = match shown {
             Shown::Token(token) => match namespace_of(token) {
                 Some(of) => Some(self.of_token(of).await?),
@@ -53,12 +86,12 @@ impl Service {
         };
         let Some(service) = self.find(name, &Context::system(AUTHENTICATE)).await? else {
             let bearer = own.unwrap_or_else(|| self.in_default()).caller(shown, from).await?;
-            return Err(self.not_found(name, &bearer.caller));
+            return Err(self.not_found(name, &bearer.caller).into());
         };
         match own {
             Some(own) if own.namespace_id() != service.namespace_id() => {
                 own.caller(shown, from).await?;
-                Err(Rejection::PermissionDenied(Need::Namespace(service.namespace_id())).into())
+                Err(Failure::from(Rejection::PermissionDenied(Need::Namespace(service.namespace_id()))).into())
             }
             _ => {
                 service.take_request()?;
@@ -132,7 +165,7 @@ impl Service {
         let Some(provider) = provider else { return refused(AuthRefusal::InvalidToken) };
         let bearer = provider.bearer(token, now_ms).await?;
         if self.newest().feature_level() < OWNERS_FEATURE_LEVEL {
-            self.ensure_newest_level(&Context::system(AUTHENTICATE)).await?;
+            self.ensure_owners_level(&Context::system(AUTHENTICATE)).await?;
         }
         Ok(bearer)
     }

@@ -14,6 +14,7 @@ mod places;
 mod tokens;
 
 pub use accounts::{KeyHolder, RoleInfo, Verdict};
+pub(crate) use callers::EntryRefusal;
 pub use keeper::run;
 pub use password::Password;
 pub use tokens::Token;

@@ -178,7 +178,7 @@ impl Service {
 
     /// Ends a token, whoever has it.
     pub async fn end_token(&self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
-        self.ensure_newest_level(context).await?;
+        self.ensure_owners_level(context).await?;
         self.change_auth(&Context::system(context.timeout), AuthCommand::TokenEnd { hash: hash_of(token) }).await
     }
 

@@ -4,7 +4,7 @@
 //! a task of its own, and its result, unclaimed, leaves the queue.
 
 use super::place::{Hold, Place};
-use super::queue::gone;
+use super::queue::{gone, read_limit};
 use super::{Claim, ClaimRequest, Session, txns};
 use crate::machine::View;
 use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Revision, Txn, TxnReply};
@@ -223,8 +223,8 @@ impl Service {
     ) -> Result<(Place, Option<Claim>, Option<u64>), Failure> {
         let of = request.of.clone();
         let key = of.claim(lease);
-        let queue = self.queue_at(view, &context.caller, &of, revision)?;
-        let claim = queue.claims.into_iter().find(|claim| claim.key == key);
+        let claim = self.claim_at(view, &context.caller, &of, &key, revision)?;
+        let limit = read_limit(view, &context.caller, &of, revision)?;
         let token = claim.as_ref().map_or(0, |claim| claim.token);
         // It may have gone since, as far as this member knows.
         let is_there = view.get(&context.caller, &key, 0)?.is_some_and(|kv| kv.create_revision == token);
@@ -234,7 +234,7 @@ impl Service {
         }
         let leaves = txns::made(reply, &key);
         let (service, context) = (self.clone(), context.clone());
-        Ok((Place { service, context, of, key, token, lease, own_ttl_ms, leaves }, claim, queue.limit))
+        Ok((Place { service, context, of, key, token, lease, own_ttl_ms, leaves }, claim, limit))
     }
 
     /// It is not known whether this lease was granted: if it was, nobody will use it.

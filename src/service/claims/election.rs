@@ -77,10 +77,9 @@ impl Service {
         let over = tokio::time::sleep(wait);
         tokio::pin!(over);
         loop {
-            let queue = self.queue_in(&view, &context.caller, of)?;
-            let leader = queue.holders().next().map(|claim| claim.token);
+            let leader = self.queue_head(&view, &context.caller, of)?.holder.map(|claim| claim.token);
             if leader != known || over.is_elapsed() {
-                return Ok(self.answer(header, queue, false));
+                return Ok(self.answer(header, self.queue_in(&view, &context.caller, of)?, false));
             }
             drop(view);
             tokio::select! {
@@ -100,7 +99,7 @@ impl Service {
     ) -> Result<Answer<Observer>, Failure> {
         let watcher = self.follow_claims(of)?;
         let (header, view) = self.view(context, read).await?;
-        self.queue_in(&view, &context.caller, of)?;
+        view.allows(&context.caller, &of.claims())?;
         let (service, context, of) = (self.clone(), context.clone(), of.clone());
         Ok(self.answer(header, Observer { service, context, of, watcher, told: None }, false))
     }
@@ -126,8 +125,8 @@ impl Observer {
     pub async fn next(&mut self) -> Result<Leader, Failure> {
         loop {
             let view = self.service.newest();
-            let queue = self.service.queue_in(&view, &self.context.caller, &self.of)?;
-            let leader = Leader { claim: queue.holders().next().cloned(), revision: view.revision() };
+            let head = self.service.queue_head(&view, &self.context.caller, &self.of)?;
+            let leader = Leader { claim: head.holder, revision: view.revision() };
             if self.told.as_ref().is_none_or(|told| !told.says_the_same(&leader)) {
                 self.told = Some(leader.clone());
                 return Ok(leader);

@@ -4,7 +4,7 @@
 //! only after it has registered for the change that it waits for, so that no change falls between; the
 //! lease of a claim that was made for a waiting call is kept alive by the member that serves it.
 
-use super::queue::{Standing, gone, standing};
+use super::queue::{QueueHead, Standing, gone};
 use super::{Claim, txns};
 use crate::machine::View;
 use crate::model::{ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
@@ -67,7 +67,7 @@ impl Place {
         let mut before: Option<Before> = None;
         loop {
             let view = self.service.newest();
-            match standing(&view, &self.context.caller, &self.of, (&self.key, self.token))? {
+            match self.service.standing(&view, &self.context.caller, &self.of, (&self.key, self.token))? {
                 Standing::Holds => return Ok(()),
                 Standing::Gone => return Err(gone(&view, &self.of, self.lease)),
                 Standing::Behind(keys) => {
@@ -158,10 +158,13 @@ impl Place {
         self.look().map(|(header, claim)| (header, Claim { held: false, ..claim }))
     }
 
+    fn claim_in(&self, view: &View) -> Result<Option<Claim>, Failure> {
+        let claim = self.service.claim_at(view, &self.context.caller, &self.of, &self.key, view.revision())?;
+        Ok(claim.filter(|claim| claim.token == self.token))
+    }
+
     fn look_at(&self, view: &View) -> Result<(Header, Claim), Failure> {
-        let queue = self.service.queue_in(view, &self.context.caller, &self.of)?;
-        let claim = queue.claims.into_iter().find(|claim| claim.token == self.token);
-        let claim = claim.ok_or_else(|| gone(view, &self.of, self.lease))?;
+        let claim = self.claim_in(view)?.ok_or_else(|| gone(view, &self.of, self.lease))?;
         Ok((self.service.header_at(view.revision()), claim))
     }
 }
@@ -179,9 +182,10 @@ impl Place {
 
     /// Who holds, and how many others wait.
     pub(super) fn others(&self) -> Result<(Option<Claim>, u64), Failure> {
-        let queue = self.service.queue_in(&self.service.newest(), &self.context.caller, &self.of)?;
-        let waiting = queue.waiters().filter(|claim| claim.token != self.token).count();
-        Ok((queue.holders().next().cloned(), u64::try_from(waiting).unwrap_or(u64::MAX)))
+        let view = self.service.newest();
+        let QueueHead { holder, waiting } = self.service.queue_head(&view, &self.context.caller, &self.of)?;
+        let is_waiting = self.claim_in(&view)?.is_some_and(|claim| !claim.held);
+        Ok((holder, waiting - u64::from(is_waiting)))
     }
 }
 

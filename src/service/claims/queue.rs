@@ -1,14 +1,15 @@
 //! Reading queues of claims.
 
 use super::{Claim, ClaimQueue};
-use crate::machine::View;
-use crate::model::claim::{holders, permits};
+use crate::machine::{Queued, View};
+use crate::model::claim::{holders, holders_by_permits, permits};
 use crate::model::{
     Caller, ClaimKind, ClaimName, Delimiter, Failure, KeyRange, KeyValue, LeaseId, ListOp, RangeOp, RangeSort,
-    Rejection, Revision, SortOrder,
+    Rejection, Revision,
 };
 use crate::service::{Answer, Context, ReadOptions, Service};
 use bytes::Bytes;
+use std::collections::VecDeque;
 
 #[derive(Debug, Clone)]
 pub struct ClaimList {
@@ -23,6 +24,11 @@ pub struct ClaimList {
 pub struct ClaimPage {
     pub items: Vec<ClaimQueue>,
     pub next: Option<Bytes>,
+}
+
+pub(super) struct QueueHead {
+    pub(super) holder: Option<Claim>,
+    pub(super) waiting: u64,
 }
 
 /// Where a claim stands in its queue.
@@ -75,21 +81,62 @@ impl Service {
     }
 
     pub(super) fn queue_in(&self, view: &View, caller: &Caller, of: &ClaimName) -> Result<ClaimQueue, Failure> {
-        self.queue_at(view, caller, of, view.revision())
+        let revision = view.revision();
+        let sorted = view.range(caller, &RangeOp { sort: RangeSort::Create, ..RangeOp::newest(of.claims()) })?.kvs;
+        let limit = read_limit(view, caller, of, revision)?;
+        let holding = holders(of, limit.unwrap_or(0), &sorted);
+        let claims = sorted.iter().enumerate().map(|(position, kv)| self.claim_of(view, of, kv, (position, holding)));
+        Ok(ClaimQueue { of: of.clone(), limit, claims: claims.collect(), revision })
     }
 
-    /// As the queue was at a revision, with what is left of its leases now.
-    pub(super) fn queue_at(
+    /// One claim as it stood at a revision, with what is left of its lease now.
+    pub(super) fn claim_at(
         &self,
         view: &View,
         caller: &Caller,
         of: &ClaimName,
+        key: &Bytes,
         revision: Revision,
-    ) -> Result<ClaimQueue, Failure> {
-        let (limit, sorted) = sorted(view, caller, of, revision)?;
-        let holding = holders(of, limit.unwrap_or(0), &sorted);
-        let claims = sorted.iter().enumerate().map(|(position, kv)| self.claim_of(view, of, kv, (position, holding)));
-        Ok(ClaimQueue { of: of.clone(), limit, claims: claims.collect(), revision })
+    ) -> Result<Option<Claim>, Failure> {
+        let limit = read_limit(view, caller, of, revision)?;
+        let place = self.with_queue_order(view, caller, &of.claims(), revision, |order| {
+            Some((order.position(key)?, count_holders(of, limit, order.entries())))
+        })?;
+        Ok(view.get(caller, key, revision)?.zip(place).map(|(kv, place)| self.claim_of(view, of, &kv, place)))
+    }
+
+    /// The first holder, and how many claims are waiting.
+    pub(super) fn queue_head(&self, view: &View, caller: &Caller, of: &ClaimName) -> Result<QueueHead, Failure> {
+        let limit = read_limit(view, caller, of, 0)?;
+        self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
+            let holding = count_holders(of, limit, order.entries());
+            let first = order.entries().front().filter(|_| holding > 0);
+            let first = first.map(|first| view.get(caller, &first.key, 0)).transpose()?.flatten();
+            let holder = first.map(|kv| self.claim_of(view, of, &kv, (0, holding)));
+            Ok(QueueHead { holder, waiting: (order.entries().len() - holding) as u64 })
+        })?
+    }
+
+    /// Where the claim with this key and token stands.
+    pub(super) fn standing(
+        &self,
+        view: &View,
+        caller: &Caller,
+        of: &ClaimName,
+        (key, token): (&Bytes, Revision),
+    ) -> Result<Standing, Failure> {
+        let limit = read_limit(view, caller, of, 0)?;
+        self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
+            let entries = order.entries();
+            match order.position(key).filter(|at| entries[*at].token == token) {
+                None => Standing::Gone,
+                Some(at) if at < count_holders(of, limit, entries) => Standing::Holds,
+                Some(at) if of.kind == ClaimKind::Semaphore => {
+                    Standing::Behind(in_the_way(limit.unwrap_or(0), entries, at))
+                }
+                Some(at) => Standing::Behind(vec![entries[at - 1].key.clone()]),
+            }
+        })
     }
 
     fn claim_of(&self, view: &View, of: &ClaimName, kv: &KeyValue, (position, holding): (usize, usize)) -> Claim {
@@ -110,62 +157,34 @@ impl Service {
     }
 }
 
-/// A semaphore's limit, and all claims by token.
-fn sorted(
+/// A semaphore's limit, if it is set.
+pub(super) fn read_limit(
     view: &View,
     caller: &Caller,
     of: &ClaimName,
     revision: Revision,
-) -> Result<(Option<u64>, Vec<KeyValue>), Failure> {
-    let range = RangeOp { revision, sort: RangeSort::Create, ..RangeOp::newest(of.claims()) };
-    let sorted = view.range(caller, &range)?.kvs;
+) -> Result<Option<u64>, Failure> {
     let limit = match of.kind {
         ClaimKind::Semaphore => view.get(caller, &of.base(), revision)?,
         ClaimKind::Lock | ClaimKind::Election => None,
     };
-    let limit = limit.and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok());
-    Ok((limit, sorted))
+    Ok(limit.and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok()))
 }
 
-/// Where the claim with this key and token stands.
-pub(super) fn standing(
-    view: &View,
-    caller: &Caller,
-    of: &ClaimName,
-    (key, token): (&Bytes, Revision),
-) -> Result<Standing, Failure> {
-    if view.get(caller, key, 0)?.is_none_or(|kv| kv.create_revision != token) {
-        return Ok(Standing::Gone);
-    }
-    if of.kind == ClaimKind::Semaphore {
-        let (limit, sorted) = sorted(view, caller, of, view.revision())?;
-        let at = sorted.iter().position(|kv| kv.key == *key).unwrap_or(sorted.len());
-        let limit = limit.unwrap_or(0);
-        let waits = at >= holders(of, limit, &sorted);
-        return Ok(if waits { Standing::Behind(in_the_way(limit, &sorted, at)) } else { Standing::Holds });
-    }
-    let before = RangeOp {
-        max_create_revision: token - 1,
-        sort: RangeSort::Create,
-        order: SortOrder::Descending,
-        limit: 1,
-        keys_only: true,
-        ..RangeOp::newest(of.claims())
-    };
-    let before = view.range(caller, &before)?.kvs.into_iter().next();
-    Ok(before.map_or(Standing::Holds, |kv| Standing::Behind(vec![kv.key])))
+fn count_holders(of: &ClaimName, limit: Option<u64>, sorted: &VecDeque<Queued>) -> usize {
+    holders_by_permits(of, limit.unwrap_or(0), sorted.iter().map(|entry| entry.permits))
 }
 
 /// The nearest claims before the one at `at` with which it cannot hold, as long as all of them are there. None if
 /// it asks for more than the limit: refused before it is queued, but a foreign client may do it.
-fn in_the_way(limit: u64, sorted: &[KeyValue], at: usize) -> Vec<Bytes> {
-    let mut used = sorted.get(at).map_or(1, |own| permits(&own.value));
+fn in_the_way(limit: u64, sorted: &VecDeque<Queued>, at: usize) -> Vec<Bytes> {
+    let mut used = sorted.get(at).map_or(1, |own| own.permits);
     let mut keys = Vec::new();
-    for before in sorted[..at.min(sorted.len())].iter().rev() {
+    for before in sorted.range(..at).rev() {
         if used > limit {
             break;
         }
-        used = used.saturating_add(permits(&before.value));
+        used = used.saturating_add(before.permits);
         keys.push(before.key.clone());
     }
     keys
@@ -184,22 +203,13 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn claim(at: usize, permits: u64) -> KeyValue {
-        KeyValue {
-            key: format!("{at}").into(),
-            value: permits.to_string().into(),
-            value_size: 0,
-            content_type: None,
-            create_revision: 1,
-            mod_revision: 1,
-            version: 1,
-            lease: 1,
-        }
+    fn claim(at: usize, permits: u64) -> Queued {
+        Queued { token: 1, key: format!("{at}").into(), permits }
     }
 
     #[test]
     fn of_single_permits_a_release_concerns_one_waiter() {
-        let queue: Vec<KeyValue> = (0..10).map(|at| claim(at, 1)).collect();
+        let queue: VecDeque<Queued> = (0..10).map(|at| claim(at, 1)).collect();
         let woken = |released: &str| -> Vec<usize> {
             (3..10).filter(|at| in_the_way(3, &queue, *at).iter().any(|key| key == released)).collect()
         };
@@ -215,14 +225,14 @@ mod tests {
             wants in proptest::collection::vec(1..4_u64, 1..12), limit in 3..6_u64, gone in proptest::collection::vec(any::<bool>(), 12),
         ) {
             let of = ClaimName::new(ClaimKind::Semaphore, "s");
-            let queue: Vec<KeyValue> = wants.iter().enumerate().map(|(at, permits)| claim(at, *permits)).collect();
-            for at in holders(&of, limit, &queue)..queue.len() {
+            let queue: VecDeque<Queued> = wants.iter().enumerate().map(|(at, permits)| claim(at, *permits)).collect();
+            for at in count_holders(&of, Some(limit), &queue)..queue.len() {
                 let keys = in_the_way(limit, &queue, at);
                 prop_assert!(!keys.is_empty());
-                let stays = |(other, kv): &(usize, &KeyValue)| *other >= at || keys.contains(&kv.key) || !gone[*other];
-                let left: Vec<KeyValue> = queue.iter().enumerate().filter(stays).map(|(_, kv)| kv.clone()).collect();
+                let stays = |(other, kv): &(usize, &Queued)| *other >= at || keys.contains(&kv.key) || !gone[*other];
+                let left: VecDeque<Queued> = queue.iter().enumerate().filter(stays).map(|(_, kv)| kv.clone()).collect();
                 let now = left.iter().position(|kv| kv.key == queue[at].key).unwrap();
-                prop_assert!(now >= holders(&of, limit, &left), "{at} of {wants:?} holds");
+                prop_assert!(now >= count_holders(&of, Some(limit), &left), "{at} of {wants:?} holds");
             }
         }
     }

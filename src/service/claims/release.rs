@@ -19,8 +19,13 @@ impl Service {
         wait: Duration,
     ) -> Result<Answer<Claim>, Failure> {
         let (header, view) = self.view(context, read).await?;
-        let queue = self.queue_in(&view, &context.caller, of)?;
-        let claim = queue.claims.into_iter().find(|claim| claim.lease == lease);
+        let claim = match self.claim_at(&view, &context.caller, of, &of.claim(lease), view.revision())? {
+            Some(claim) if claim.lease == lease => Some(claim),
+            // Other clients may name their keys differently.
+            _ => self.queue_in(&view, &context.caller, of)?.find(lease).cloned(),
+        };
+        // A view that is held while waiting would keep its whole state in memory.
+        drop(view);
         let claim = claim.ok_or_else(|| not_found(of, lease))?;
         if claim.held || wait.is_zero() {
             return Ok(self.answer(header, claim, false));

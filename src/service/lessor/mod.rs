@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
@@ -62,6 +63,9 @@ pub struct Lessor {
     state: Mutex<State>,
     /// The earliest deadline may have moved forward.
     wake: Notify,
+    /// The earliest deadline that the driver knows. It looks at every namespace when it wakes, so it is not woken for
+    /// a later one. Only used while `state` is locked.
+    wakes_at_ms: AtomicU64,
     /// Counts what those who wait for a lease's fate want to look at.
     settled: watch::Sender<u64>,
     clock: Arc<dyn Clock>,
@@ -80,7 +84,13 @@ impl fmt::Debug for Lessor {
 impl Lessor {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { state: Mutex::default(), wake: Notify::new(), settled: watch::Sender::new(0), clock }
+        Self {
+            state: Mutex::default(),
+            wake: Notify::new(),
+            wakes_at_ms: AtomicU64::new(u64::MAX),
+            settled: watch::Sender::new(0),
+            clock,
+        }
     }
 
     /// Told by apply, in the log's order, before the proposers are answered.
@@ -99,9 +109,8 @@ impl Lessor {
             State::Leading { .. } if changes.is_empty() => {}
             State::Leading { cores, .. } => {
                 let core = cores.entry(namespace).or_default();
-                let before = core.next_ms(now);
                 changes.iter().for_each(|change| note(core, *change, now));
-                let earlier = core.next_ms(now).is_some_and(|next| before.is_none_or(|before| next < before));
+                let earlier = core.next_ms(now).is_some_and(|next| next < self.wakes_at_ms.load(Ordering::Relaxed));
                 drop(state);
                 if earlier {
                     self.wake.notify_one();
@@ -199,7 +208,11 @@ impl Lessor {
     fn next_ms(&self) -> Option<u64> {
         let now = self.clock.monotonic();
         match &mut *self.state.lock() {
-            State::Leading { cores, .. } => cores.values_mut().filter_map(|core| core.next_ms(now)).min(),
+            State::Leading { cores, .. } => {
+                let next = cores.values_mut().filter_map(|core| core.next_ms(now)).min();
+                self.wakes_at_ms.store(next.unwrap_or(u64::MAX), Ordering::Relaxed);
+                next
+            }
             State::Gathering { .. } | State::Asleep => None,
         }
     }
@@ -217,6 +230,12 @@ impl Lessor {
         let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };
         let is_due = |core: &mut Core| core.next_ms(now).is_some_and(|next| next <= floor_ms(now));
         cores.iter_mut().filter_map(|(id, core)| is_due(core).then_some(*id)).take(limit).collect()
+    }
+
+    pub(super) fn remove_namespace(&self, namespace: NamespaceId) {
+        if let State::Leading { cores, .. } = &mut *self.state.lock() {
+            cores.remove(&namespace);
+        }
     }
 
     fn take_due(&self, term: u64, namespace: NamespaceId, limit: usize) -> Vec<Due> {

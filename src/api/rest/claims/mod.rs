@@ -14,7 +14,7 @@ use super::fields::Scalars;
 use super::idempotency;
 use super::leases::metadata;
 use super::list::link_next;
-use super::query::{Names, Query, percent_decode};
+use super::query::{Names, Query};
 use super::ttl::{lease_id, ttl_ms};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, read_options};
 use crate::api::json::Writer;
@@ -44,9 +44,7 @@ const ELECTION_TTL: Duration = Duration::from_secs(15);
 
 /// The name in the path, one segment of it.
 fn name(call: &Call, kind: ClaimKind) -> Result<ClaimName, Problem> {
-    let segment = call.raw_key().split('/').next().unwrap_or_default();
-    let decoded = percent_decode(segment).and_then(|bytes| String::from_utf8(bytes).ok());
-    let name = decoded.ok_or_else(|| Problem::parameter("name", "the name is not percent-encoded UTF-8"))?;
+    let name = super::keys::decode_name(call, "name")?;
     Ok(ClaimName::new(kind, checked_name("name", name)?))
 }
 
@@ -277,7 +275,8 @@ fn checked_value(value: Bytes) -> Result<Bytes, Problem> {
     if value.len() > ELECTION_VALUE_BYTES_MAX {
         let limit = ELECTION_VALUE_BYTES_MAX;
         let problem = format!("`value` is {} bytes, the limit is {limit}", value.len());
-        return Err(Problem::new(Code::TooLarge, problem).count("limit_bytes", limit as u64));
+        let problem = Problem::new(Code::TooLarge, problem).count("limit_bytes", limit as u64);
+        return Err(problem.hint("keep the data in a key, and name that key here; this limit is fixed"));
     }
     Ok(value)
 }

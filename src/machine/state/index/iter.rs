@@ -23,11 +23,13 @@ pub(crate) struct Iter<'a> {
     /// The bound the iteration runs into.
     limit: Option<Bytes>,
     newer_than: Revision,
+    /// Subtrees whose keys were all deleted by this revision are skipped.
+    deleted_by: Revision,
 }
 
 impl<'a> Iter<'a> {
     pub(super) fn new(root: &'a Arc<Node>, range: &KeyRange, direction: Direction, newer_than: Revision) -> Self {
-        let mut iter = Self { path: Vec::new(), direction, limit: None, newer_than };
+        let mut iter = Self { path: Vec::new(), direction, limit: None, newer_than, deleted_by: 0 };
         if range.is_empty() {
             return iter;
         }
@@ -42,6 +44,11 @@ impl<'a> Iter<'a> {
             }
         }
         iter
+    }
+
+    /// Allows leaving out keys that were deleted by `revision`. A busy lock leaves one such key per hand-over.
+    pub(crate) fn skip_deleted_by(self, revision: Revision) -> Self {
+        Self { deleted_by: revision, ..self }
     }
 
     /// Stands before the first key at or after `key`, or, backwards, after the last key before it.
@@ -114,7 +121,8 @@ impl<'a> Iterator for Iter<'a> {
                 Node::Inner(inner) => {
                     let Some(at) = self.step(inner.children.len()) else { continue };
                     let child = &inner.children[at];
-                    if child.sum.newest <= self.newer_than {
+                    let is_deleted = child.sum.live == 0 && child.sum.newest <= self.deleted_by;
+                    if is_deleted || child.sum.newest <= self.newer_than {
                         continue;
                     }
                     let start = match (self.direction, &*child.node) {

@@ -1,0 +1,142 @@
+//! Words a refusal at a limit: which limit it was, how large things are, and what helps.
+//!
+//! Failures are stored and sent between members of different releases, so one variant may stand for several limits.
+//! The operation and the namespace tell them apart here. It must not change a refusal's status or code.
+
+use super::problem::Problem;
+use super::routes::Operation;
+use super::status::Code;
+use crate::model::failure::TooMany;
+use crate::model::limits::{
+    AUTH_HASHES_OF_ONE_MAX, AUTH_HASHES_WAITING_MAX, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_RECORDS_MAX, PROPOSAL_QUEUE_MAX,
+    REVERT_BYTES_MAX, TOP_REQUESTS_MAX, TXN_OPS_MAX, WATCH_BUFFERED_BYTES_MAX, WATCH_STREAMS_BESIDE, WATCH_STREAMS_MAX,
+};
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::service::auth::EntryRefusal;
+use crate::service::{Admission, Service};
+
+pub(super) const SMALLER_VALUE: &str = "send less, or raise `max-request-bytes` on all members";
+const SMALLER_REVERT: &str = "revert the prefixes below this one, one at a time";
+
+/// Takes part of the member's budget for bytes in flight.
+pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
+    service.admit(bytes).map_err(|failure| {
+        let (taken, limit) = (service.admitted_bytes(), service.admission_limit());
+        let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
+        Problem::new(Code::Throttled, detail).hint("retry, or raise `admission-bytes`; namespaces share it")
+    })
+}
+
+/// Words a failure to identify the caller.
+pub(super) fn explain_entry(refusal: EntryRefusal) -> Problem {
+    match refusal {
+        EntryRefusal::OverRate(service) => {
+            let (name, limit) = (service.namespace().map_or("", |name| name), service.limits().requests.unwrap_or(0));
+            let detail = format!("namespace {name}: the limit of {limit} requests a second is reached on this member");
+            Problem::new(Code::Throttled, detail).hint(format!("slow down, or {}", raise(&service, "requests")))
+        }
+        EntryRefusal::Failed(failure @ Failure::Unavailable { why: Why::Overloaded, .. }) => {
+            too_many_passwords(failure.into())
+        }
+        EntryRefusal::Failed(failure) => failure.into(),
+    }
+}
+
+/// Leaves problems that are not about a limit as they are.
+pub(super) fn explain(mut problem: Problem, operation: Operation, service: &Service) -> Problem {
+    match problem.take_cause() {
+        Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
+        Some(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed }) => {
+            explain_overload(problem, operation)
+        }
+        Some(Failure::Unavailable { why: Why::TooManyStreams, outcome: Outcome::NotProposed }) => {
+            explain_streams(problem, service)
+        }
+        _ => problem,
+    }
+}
+
+fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operation, service: &Service) -> Problem {
+    match rejection {
+        Rejection::KeyTooLong { .. } => problem.hint("use a shorter key; this limit is fixed"),
+        Rejection::TooLarge { bytes, limit } if operation == Operation::Revert && *limit == REVERT_BYTES_MAX as u64 => {
+            problem.reword(format!("the revert would write {bytes} bytes, the limit is {limit}")).hint(SMALLER_REVERT)
+        }
+        Rejection::TooLarge { bytes, limit } => {
+            problem.reword(format!("the value would be {bytes} bytes long, the limit is {limit}")).hint(SMALLER_VALUE)
+        }
+        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => {
+            problem.reword(format!("the revert would change {count} keys, the limit is {limit}")).hint(SMALLER_REVERT)
+        }
+        Rejection::TooManyOps { what: TooMany::Levels, .. } => problem.hint("nest less deeply; this limit is fixed"),
+        Rejection::TooManyOps { .. } => problem.hint(format!(
+            "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested one gets what its parents leave of it"
+        )),
+        Rejection::QuotaExceeded { quota_bytes } => {
+            let stats = service.stats();
+            let (used, history) = (stats.used_bytes, stats.retained_bytes);
+            let raise = if service.namespace().is_some() { raise(service, "bytes") } else { "raise `quota-bytes` on all members".to_owned() };
+            problem
+                .reword(format!("the store's quota of {quota_bytes} bytes has no room for this: {used} are used, {history} of them by history"))
+                .hint(format!("delete keys and compact history, or {raise}; reads and deletes go on"))
+        }
+        Rejection::DiskFull => problem.hint("free space on the member's disk, or lower `disk-reserve-bytes`; reads and deletes go on"),
+        Rejection::LimitReached { what: TooMany::Namespaces, .. } => problem.hint("delete a namespace that you no longer need; this limit is fixed"),
+        Rejection::LimitReached { what, .. } => {
+            let stats = service.stats();
+            let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
+            problem
+                .reword(format!("{rejection}: there are {count}, and this request adds more"))
+                .hint(format!("remove {what}, or {}; reads and deletes go on", raise(service, &what.to_string())))
+        }
+        Rejection::IdempotencyTableFull => problem
+            .reword(format!("{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX}, each for {} minutes", IDEMPOTENCY_KEPT_MS / 60_000))
+            .hint("retry later, or write without an idempotency key"),
+        Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => problem
+            .reword(format!("{what} would pass the limit of {limit} {of}"))
+            .hint("remove some that you no longer need; this limit is fixed"),
+        _ => problem,
+    }
+}
+
+/// Bytes in flight are not the cause here, because `admit` words its own refusals.
+fn explain_overload(problem: Problem, operation: Operation) -> Problem {
+    let detail = match operation {
+        Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return too_many_passwords(problem),
+        Operation::TopGet => {
+            format!("{TOP_REQUESTS_MAX} `top` requests are running on this member, which is the limit")
+        }
+        Operation::SnapshotGet => {
+            "this member writes one namespace's backup at a time, and is busy with another".to_owned()
+        }
+        Operation::Restore => "this member takes one restore at a time, and is busy with another".to_owned(),
+        Operation::WatchGet => {
+            format!("slow readers have filled this member's {WATCH_BUFFERED_BYTES_MAX} bytes of watch buffers")
+        }
+        _ => format!("the leader's queue of {PROPOSAL_QUEUE_MAX} writes, which namespaces share, is full"),
+    };
+    problem.reword(detail).hint("retry in a moment")
+}
+
+fn too_many_passwords(problem: Problem) -> Problem {
+    let detail = format!(
+        "too many passwords are waiting to be checked: the limit is {AUTH_HASHES_WAITING_MAX} on a member, \
+         {AUTH_HASHES_OF_ONE_MAX} for a user or an address, and half of that for one user at one address"
+    );
+    problem.reword(detail).hint("retry in a moment; log in once and use the token")
+}
+
+fn explain_streams(problem: Problem, service: &Service) -> Problem {
+    let fixed = if service.namespace().is_some() { WATCH_STREAMS_BESIDE } else { WATCH_STREAMS_MAX } as u64;
+    let (limit, remedy) = match service.limits().watches.filter(|limit| *limit < fixed) {
+        Some(limit) => (limit, raise(service, "watches")),
+        None => (fixed, "use another member; this limit is fixed".to_owned()),
+    };
+    let detail = format!("the namespace's limit of {limit} watches and waits is reached on this member");
+    problem.reword(detail).hint(format!("close some, or {remedy}"))
+}
+
+fn raise(service: &Service, limit: &str) -> String {
+    let name = service.namespace().map_or("NAME", |name| name);
+    format!("raise the limit with `tenure namespace set {name} --max-{limit} N`")
+}

@@ -1,0 +1,103 @@
+//! The keys of a range in the order of their creation, which is how locks, semaphores and elections queue.
+//!
+//! Invariant: a `QueueOrder` that was moved to a revision equals one that is built anew there. Moving costs only as much
+//! as has changed in between. It is a cache for readers: apply must not know it, and it must not know who may read.
+
+use super::range::{Live, count, live_at, live_in};
+use super::view::View;
+use crate::machine::state::index::Direction;
+use crate::machine::state::values::Values;
+use crate::model::claim::permits;
+use crate::model::{Failure, KeyRange, Revision};
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
+
+/// One entry of a queue. Entries sort by token, then by key.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Queued {
+    pub(crate) token: Revision,
+    pub(crate) key: Bytes,
+    /// Only semaphores use this.
+    pub(crate) permits: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct QueueOrder {
+    range: KeyRange,
+    revision: Revision,
+    /// Identifies the history that `revision` belongs to. Installing a snapshot replaces it.
+    store: Weak<Values>,
+    entries: VecDeque<Queued>,
+    tokens: BTreeMap<Bytes, Revision>,
+}
+
+impl QueueOrder {
+    pub(crate) fn new(range: KeyRange) -> Self {
+        Self { range, revision: 0, store: Weak::new(), entries: VecDeque::new(), tokens: BTreeMap::new() }
+    }
+
+    pub(crate) fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    pub(crate) fn entries(&self) -> &VecDeque<Queued> {
+        &self.entries
+    }
+
+    /// How many entries are ahead of this key.
+    pub(crate) fn position(&self, key: &Bytes) -> Option<usize> {
+        let token = *self.tokens.get(key)?;
+        Some(self.entries.partition_point(|entry| (entry.token, &entry.key) < (token, key)))
+    }
+
+    /// Makes this the order at `revision`, which may be older or newer than the present one.
+    pub(crate) fn move_to(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
+        let revision = view.source().readable(revision)?;
+        let store = Arc::downgrade(&view.root.values);
+        // Taking the store marks this order as unusable, in case a read fails halfway.
+        let has_same_store = std::mem::take(&mut self.store).ptr_eq(&store);
+        if has_same_store && (view.compacted_revision()..=view.revision()).contains(&self.revision) {
+            self.apply_changes(view, revision)?;
+        } else {
+            let live = live_in(&view.root, &self.range, Direction::Forward, revision, 0);
+            self.entries = live.map(|live| read_entry(view, live)).collect::<Result<_, _>>()?;
+            self.entries.make_contiguous().sort_unstable();
+            self.tokens = self.entries.iter().map(|entry| (entry.key.clone(), entry.token)).collect();
+        }
+        (self.revision, self.store) = (revision, store);
+        Ok(())
+    }
+
+    fn apply_changes(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
+        if revision == self.revision {
+            return Ok(());
+        }
+        for part in self.range.visible_parts() {
+            for record in view.root.index.iter(&part, Direction::Forward, revision.min(self.revision)) {
+                if let Some(position) = self.position(&record.key) {
+                    self.entries.remove(position);
+                    self.tokens.remove(&record.key);
+                }
+                if let Some(live) = live_at(record, revision) {
+                    let entry = read_entry(view, live)?;
+                    self.tokens.insert(entry.key.clone(), entry.token);
+                    self.entries.insert(self.entries.partition_point(|other| *other < entry), entry);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn read_entry(view: &View, live: Live<'_>) -> Result<Queued, Failure> {
+    let kv = view.source().key_value(live.key, live.place, false)?;
+    Ok(Queued { token: kv.create_revision, key: live.key.key.clone(), permits: permits(&kv.value) })
+}
+
+impl View {
+    /// Counts the entries of a queue without visiting them.
+    pub(crate) fn queue_length(&self, range: &KeyRange) -> u64 {
+        count(&self.root, range, self.revision())
+    }
+}
