@@ -52,7 +52,6 @@ pub(super) fn hint(problem: &Problem) -> Option<String> {
         "no-such-route" => "is the member older than this program? `tenure status` tells its version",
         "auth-off" => "`tenure auth enable` turns it on; until then everybody may do everything",
         "namespace-not-found" => "`tenure namespace ls` lists them",
-        "limit-reached" => "`tenure namespace set` raises it; reads and deletes go on",
         "user-exists" | "role-exists" | "namespace-exists" => "choose another name, or change the one that there is",
         "cost-over-burst" => "more than --burst can never be had at once: raise it, or lower --cost",
         "limit-mismatch" => "the first caller has set the limit: leave --limit out, or give the same",

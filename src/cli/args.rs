@@ -1003,7 +1003,7 @@ pub(super) struct Import {
     /// What `export` writes, or another form; `-` is standard input
     #[arg(value_name = "FILE|-", default_value = "-")]
     pub(super) file: PathBuf,
-    /// Which form it has [default: by its name and how it begins]
+    /// Which form it has [default: by its name and its shape]
     #[arg(long, value_name = "FORM")]
     pub(super) from: Option<Form>,
     /// What stands in a key between the names of a tree

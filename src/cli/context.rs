@@ -38,7 +38,7 @@ pub(super) struct Context {
 pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
     let Some(path) = path() else { return chosen(File::default(), name, "the client's file") };
     let shown = path.display().to_string();
-    match std::fs::read_to_string(&path) {
+    match crate::env::read_small_text(&path) {
         Ok(text) => chosen(parse(&text, &shown)?, name, &shown),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => chosen(File::default(), name, &shown),
         Err(error) => Err(CliError::io(&shown, &error)),

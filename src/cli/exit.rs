@@ -2,7 +2,7 @@
 
 use super::advice;
 use super::args::Global;
-use super::output::{Mode, colour_for_stderr, laid_out};
+use super::output::{Mode, colour_for_stderr, escaped, laid_out};
 use crate::client::{self, Applied, Kind};
 use crate::node::config::ConfigError;
 use owo_colors::OwoColorize as _;
@@ -209,7 +209,7 @@ impl Reporter {
 
     pub(super) fn report(&self, error: &CliError) -> ExitCode {
         if !matches!(error, CliError::PipeClosed | CliError::Told(_)) {
-            let text = if self.json { error.document() + "\n" } else { self.text(error) };
+            let text = if self.json { escaped(&error.document()) + "\n" } else { self.text(error) };
             // With stderr gone, the exit code is all that is left to tell.
             std::io::stderr().write_all(text.as_bytes()).ok();
         }
@@ -224,7 +224,7 @@ impl Reporter {
         };
         let mut text = format!("{label} {}\n", laid_out(&error.message()));
         if let Some(advice) = error.hint() {
-            text.push_str(&format!("{hint} {advice}\n"));
+            text.push_str(&format!("{hint} {}\n", laid_out(&advice)));
         }
         text
     }

@@ -93,7 +93,24 @@ impl Out {
         if self.terminal { self.bytes(laid_out_bytes(bytes).as_bytes()) } else { self.bytes(bytes) }
     }
 
+    /// One line for people. Control characters are escaped, so it may hold anybody's text.
     pub(super) fn line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+        self.raw_line(shown(text.as_ref().as_bytes()))
+    }
+
+    /// Like `line`, but keeps newlines and tabs.
+    pub(super) fn lines(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+        self.raw_line(laid_out(text.as_ref()))
+    }
+
+    /// Like `value`, followed by a newline.
+    pub(super) fn value_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+        self.value(text.as_ref().as_bytes())?;
+        self.bytes(b"\n")
+    }
+
+    /// A line with colours. Users' text in it must have gone through `shown` or `paint`.
+    pub(super) fn raw_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.bytes(text.as_ref().as_bytes())?;
         self.bytes(b"\n")
     }
@@ -101,51 +118,56 @@ impl Out {
     /// A document on one line; laid out for reading on a terminal.
     pub(super) fn json(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
-        if self.terminal { self.line(escaped(&indented(&text))) } else { self.line(text) }
+        if self.terminal { self.raw_line(escaped(&indented(&text))) } else { self.raw_line(text) }
     }
 
     /// As `json`, always on one line.
     pub(super) fn json_line(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
-        if self.terminal { self.line(escaped(&text)) } else { self.line(text) }
+        self.json_line_as_sent(text.as_bytes())
+    }
+
+    pub(super) fn json_line_as_sent(&mut self, document: &[u8]) -> Result<(), CliError> {
+        let text = String::from_utf8_lossy(document.trim_ascii_end());
+        if self.terminal { self.raw_line(escaped(&text)) } else { self.raw_line(text) }
     }
 
     /// A document that a member sent, unknown members and their order included.
     pub(super) fn json_as_sent(&mut self, document: &[u8]) -> Result<(), CliError> {
         match std::str::from_utf8(document) {
-            Ok(text) if self.terminal => self.line(escaped(&indented(text))),
-            _ => {
-                self.bytes(document.trim_ascii_end())?;
-                self.bytes(b"\n")
-            }
+            Ok(text) if self.terminal => self.raw_line(escaped(&indented(text))),
+            _ => self.json_line_as_sent(document),
         }
     }
 
+    /// Colours one line of text, and escapes its control characters except tabs.
     pub(super) fn paint(&self, text: &str, style: Style) -> String {
-        if self.colour { text.style(style).to_string() } else { text.to_owned() }
+        let text = text.split('\t').map(|cell| shown(cell.as_bytes())).collect::<Vec<_>>().join("\t");
+        if self.colour { text.style(style).to_string() } else { text }
     }
 
     /// Columns without borders, in full when piped. On a terminal that is too narrow the last column
     /// is cut; where that does not help, each row is written as a list.
-    pub(super) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), CliError> {
+    pub(super) fn table(&mut self, header: &[&str], mut rows: Vec<Vec<String>>) -> Result<(), CliError> {
+        rows.iter_mut().flatten().for_each(|cell| *cell = shown(cell.as_bytes()));
         let width = if self.terminal { terminal_width() } else { None };
         match layout(header, &rows, width) {
             Layout::List => {
                 let label_width = header.iter().map(|name| name.len()).max().unwrap_or(0);
                 for (at, row) in rows.iter().enumerate() {
                     if at > 0 {
-                        self.line("")?;
+                        self.raw_line("")?;
                     }
                     for (name, cell) in header.iter().zip(row) {
                         let name = self.paint(&format!("{name:<label_width$}"), Style::new().bold());
-                        self.line(format!("{name}  {cell}"))?;
+                        self.raw_line(format!("{name}  {cell}"))?;
                     }
                 }
                 Ok(())
             }
             Layout::Columns { last_width } => {
                 let text = columns(header, rows, last_width, self.colour);
-                self.line(text)
+                self.raw_line(text)
             }
         }
     }
@@ -275,7 +297,7 @@ fn new_line(text: &mut String, depth: usize) {
 }
 
 /// JSON in which what a terminal would obey is escaped, too: the standard leaves everything from 0x7f on as it is.
-fn escaped(json: &str) -> String {
+pub(super) fn escaped(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for c in json.chars() {
         match c {

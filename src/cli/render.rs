@@ -10,6 +10,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::collections::BTreeMap;
 
+/// YAML takes longer names only after `?`.
+const YAML_NAME_CHARS_MAX: usize = 1024;
+
 /// Key and value, byte for byte.
 pub(super) type Pair = (Vec<u8>, Vec<u8>);
 
@@ -33,6 +36,7 @@ pub(super) fn yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     let mut text = String::new();
     for (key, value) in pairs {
         let name = match std::str::from_utf8(relative(key, prefix)) {
+            Ok(name) if json_string(name).chars().count() > YAML_NAME_CHARS_MAX => format!("? {}\n", json_string(name)),
             Ok(name) => json_string(name),
             Err(_) => format!("? !!binary {}\n", STANDARD.encode(relative(key, prefix))),
         };

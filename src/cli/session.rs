@@ -5,7 +5,7 @@ use super::context;
 use super::credentials;
 use super::exit::CliError;
 use super::logins;
-use super::output::{Mode, Out};
+use super::output::{Mode, Out, laid_out};
 use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -93,7 +93,7 @@ impl Session {
         if self.curl {
             let base = self.client.endpoints()[0].base();
             let line = curl_line(base, &self.files, &self.client.prepared(request), self.client.credentials());
-            self.out.line(line)?;
+            self.out.value_line(line)?;
         }
         Ok(self.curl)
     }
@@ -136,7 +136,7 @@ impl Session {
 
 /// A line on stderr. That it may be lost changes nothing.
 pub(super) fn note(text: &str) {
-    writeln!(std::io::stderr(), "{text}").ok();
+    writeln!(std::io::stderr(), "{}", laid_out(text)).ok();
 }
 
 /// The options that every read shares.

@@ -11,6 +11,18 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn listen() -> Result<Self, CliError> {
+        Self::listen_to(|_| true)
+    }
+
+    /// Leaves SIGHUP ignored if it is, as under `nohup`, and where there is no `/proc` to tell.
+    pub(super) fn listen_unless_ignored() -> Result<Self, CliError> {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored =
+            status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+        Self::listen_to(|signal| signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0))
+    }
+
+    fn listen_to(is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
         use tokio::signal::unix::{SignalKind, signal};
         let kinds = [
             (SignalKind::interrupt(), Signal::INT),
@@ -21,7 +33,8 @@ impl Signals {
             (SignalKind::user_defined2(), Signal::USR2),
         ];
         let listen = |(kind, sent): (SignalKind, Signal)| Ok((signal(kind)?, sent));
-        let streams = kinds.into_iter().map(listen).collect::<std::io::Result<_>>();
+        let streams =
+            kinds.into_iter().filter(|(_, sent)| is_wanted(*sent)).map(listen).collect::<std::io::Result<_>>();
         Ok(Self { streams: streams.map_err(|error| CliError::io("signal handlers", &error))? })
     }
 

@@ -38,6 +38,7 @@ pub fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials
         Body::None => {}
         Body::Inline(_) if piped => line.push_str(" --data-binary @-"),
         Body::Inline(bytes) => write_words(&mut line, &["", "--data-raw", &quote(bytes)]),
+        Body::File(path) if path.as_os_str() == "-" => line.push_str(" --data-binary @./-"),
         Body::File(path) => {
             let source = [b"@", path.as_os_str().as_encoded_bytes()].concat();
             write_words(&mut line, &["", "--data-binary", &quote(&source)]);
@@ -67,6 +68,8 @@ fn printf_escaped(bytes: &[u8]) -> String {
         match byte {
             b'%' => format.push_str("%%"),
             b'\\' => format.push_str(r"\\"),
+            // printf would take a leading hyphen for an option.
+            b'-' if format.is_empty() => format.push_str(r"\055"),
             0x20..=0x7e => format.push(char::from(*byte)),
             _ => {
                 // Octal with three digits is the only escape that every printf knows. Writing to a String cannot fail.

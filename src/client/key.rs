@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// In a query value these are harmless too, and prefixes stay readable.
 const QUERY_VALUE: &AsciiSet = &COMPONENT.remove(b'/').remove(b':').remove(b',');
-const PATH_SEGMENT: &AsciiSet = &COMPONENT.remove(b':').remove(b',').remove(b'@').remove(b'=');
+const PATH: &AsciiSet = &QUERY_VALUE.remove(b'@').remove(b'=');
 
 /// Percent-encodes everything but unreserved characters.
 #[must_use]
@@ -23,24 +23,23 @@ pub(super) fn encode_query_value(bytes: &[u8]) -> String {
 
 /// The path's rest for `key`, and whether it needs `key_encoding=base64url`.
 ///
-/// URL libraries resolve `.` and `..` even when percent-encoded, and control bytes are refused by
-/// proxies: such keys go as base64url. A slash that proxies would merge with its neighbour goes as `%2F`.
+/// URL libraries and proxies resolve `.` and `..` and merge slashes even when these are percent-encoded. Some also
+/// turn backslashes into slashes, or refuse control bytes. Such keys go as base64url.
 #[must_use]
 pub fn encode_key_path(key: &[u8]) -> (String, bool) {
-    let segments = || key.split(|byte| *byte == b'/');
-    let fragile = key.iter().any(u8::is_ascii_control) || segments().any(|segment| segment == b"." || segment == b"..");
-    if fragile {
-        return (URL_SAFE_NO_PAD.encode(key), true);
-    }
-    let mut path = String::with_capacity(key.len());
-    for (index, segment) in segments().enumerate() {
-        if index > 0 {
-            let after_slash = path.is_empty() || path.ends_with('/') || path.ends_with("%2F");
-            path.push_str(if after_slash { "%2F" } else { "/" });
-        }
-        path.extend(percent_encode(segment, PATH_SEGMENT));
-    }
-    (path, false)
+    if is_fragile(key) { (URL_SAFE_NO_PAD.encode(key), true) } else { (percent_encode(key, PATH).to_string(), false) }
+}
+
+/// Returns `name` as base64url if it would not survive as one segment of a path.
+pub(super) fn encode_fragile_name(name: &str) -> Option<String> {
+    (name.contains('/') || is_fragile(name.as_bytes())).then(|| URL_SAFE_NO_PAD.encode(name))
+}
+
+fn is_fragile(key: &[u8]) -> bool {
+    key.iter().any(|byte| byte.is_ascii_control() || *byte == b'\\')
+        || key.starts_with(b"/")
+        || key.windows(2).any(|pair| pair == b"//")
+        || key.split(|byte| *byte == b'/').any(|segment| segment == b"." || segment == b"..")
 }
 
 #[cfg(test)]
@@ -57,16 +56,8 @@ mod tests {
     }
 
     #[test]
-    fn slashes_that_would_be_merged_are_encoded() {
-        assert_eq!(encode_key_path(b"/registry/x").0, "%2Fregistry/x");
-        assert_eq!(encode_key_path(b"a//b").0, "a/%2Fb");
-        assert_eq!(encode_key_path(b"a/").0, "a/");
-        assert_eq!(encode_key_path(b"///").0, "%2F%2F%2F");
-    }
-
-    #[test]
     fn fragile_keys_go_as_base64url() {
-        for key in [&b"/registry/../x"[..], b".", b"a/./b", b"nul\0", b"tab\t"] {
+        for key in [&b"/registry/../x"[..], b".", b"a/./b", b"/a", b"a//b", b"a\\b", b"nul\0", b"tab\t"] {
             let (path, base64url) = encode_key_path(key);
             assert!(base64url);
             assert_eq!(URL_SAFE_NO_PAD.decode(path).unwrap(), key);

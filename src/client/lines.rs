@@ -2,6 +2,7 @@
 
 use super::{Error, Problem, Stream};
 use bytes::{Bytes, BytesMut};
+use serde::de::IgnoredAny;
 
 /// The longest line: an entry of the largest request (64 MiB), each byte escaped as `\u0000`, with its names.
 const LINE_BYTES_MAX: usize = 385 << 20;
@@ -12,18 +13,30 @@ pub struct Lines {
     buffer: BytesMut,
     searched: usize,
     ended: bool,
+    /// Lines that the member announced and that have not arrived yet.
+    missing: u64,
 }
 
 impl Lines {
     #[must_use]
     pub fn new(stream: Stream) -> Self {
-        Self { stream, buffer: BytesMut::new(), searched: 0, ended: false }
+        let missing = stream.header("tenure-count").and_then(|count| count.parse().ok()).unwrap_or(0);
+        Self { stream, buffer: BytesMut::new(), searched: 0, ended: false, missing }
     }
 
     /// The next line without its newline; empty lines are skipped. `None` at a clean end: a stream that
     /// breaks off, or ends with a problem, is an error, so that half a listing is never taken for all of it.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let line = self.next_line().await?;
+        // A proxy that speaks HTTP/1.0 to the member, as nginx does by default, ends a broken stream like a whole one.
+        let is_cut = match &line {
+            Some(line) => self.ended && serde_json::from_slice::<IgnoredAny>(line).is_err(),
+            None => self.missing > 0,
+        };
+        if is_cut {
+            return Err(self.stream.broken("the answer broke off before its end".to_owned()));
+        }
+        self.missing = self.missing.saturating_sub(1);
         match line.as_deref().and_then(Problem::from_line) {
             Some(problem) => Err(Error::Refused(Box::new(problem))),
             None => Ok(line),

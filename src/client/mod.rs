@@ -3,7 +3,8 @@
 //!
 //! Invariants: a request is built once, as data, and is then either sent or printed as a `curl` line.
 //! A request goes to another endpoint only when the first certainly did nothing with it: no byte was
-//! sent, or it was a read, or the answer said `applied: no` and that a retry may help. Every failure
+//! sent, or it was a read, or the answer said `applied: no` and that a retry may help. A write whose
+//! connection broke moves on only if it is safe to repeat. Every failure
 //! says whether a write may have happened. The only home of reqwest. It must not know the service, the
 //! machine, terminals or exit codes.
 

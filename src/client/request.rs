@@ -1,6 +1,6 @@
 //! A request as data: it can be sent, sent again, or printed.
 
-use super::key::{encode_key_path, encode_query_value};
+use super::key::{encode_component, encode_fragile_name, encode_key_path, encode_query_value};
 use bytes::Bytes;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -54,6 +54,8 @@ const IN_A_NAMESPACE: [&str; 23] = [
     "restore",
 ];
 
+const NAME_ENCODING: &str = "name_encoding";
+
 /// What is sent, and where it came from: a printed line names the source instead of the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Body {
@@ -82,6 +84,8 @@ pub struct Request {
     pub streams: bool,
     /// A printed line stores the answer here.
     pub save_as: Option<PathBuf>,
+    /// The path for members before 0.3.0, which refuse `name_encoding`.
+    legacy_path: Option<String>,
 }
 
 impl Request {
@@ -97,6 +101,7 @@ impl Request {
             wait: Duration::ZERO,
             streams: false,
             save_as: None,
+            legacy_path: None,
         }
     }
 
@@ -106,6 +111,32 @@ impl Request {
         let (rest, base64url) = encode_key_path(key);
         let request = Self::new(method, format!("{root}{rest}"));
         if base64url { request.with("key_encoding", "base64url") } else { request }
+    }
+
+    /// A request for `ROOT/NAME` followed by `rest`, where the name is that of a claim, user, role or member.
+    pub(crate) fn on_name(method: Method, root: &str, name: &str, rest: &str) -> Self {
+        let path = format!("{root}/{}{rest}", encode_component(name.as_bytes()));
+        let Some(encoded) = encode_fragile_name(name) else { return Self::new(method, path) };
+        let request = Self::new(method, format!("{root}/{encoded}{rest}")).with(NAME_ENCODING, "base64url");
+        Self { legacy_path: (!matches!(name, "." | "..")).then_some(path), ..request }
+    }
+
+    /// The request to send instead, if `error` shows that the member is too old for this one.
+    pub(super) fn fallback_after(&self, error: &super::Error) -> Option<Self> {
+        error.problem()?.more.get("parameter").filter(|parameter| *parameter == NAME_ENCODING)?;
+        let mut request = Self { path: self.legacy_path.clone()?, legacy_path: None, ..self.clone() };
+        request.query.retain(|(name, _)| *name != NAME_ENCODING);
+        Some(request)
+    }
+
+    /// Whether this write has the same effect when it arrives twice.
+    pub(super) fn is_repeatable(&self) -> bool {
+        let is_renewal = self.path.starts_with("/v1/leases/") && self.path.ends_with("/keepalive");
+        is_renewal || self.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("idempotency-key"))
+    }
+
+    pub(crate) fn json(self, body: &serde_json::Value) -> Self {
+        self.header("Content-Type", "application/json").body(Body::Inline(body.to_string().into()))
     }
 
     #[must_use]

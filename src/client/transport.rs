@@ -1,6 +1,6 @@
 //! Sending: one attempt, and the rule by which another endpoint is tried.
 
-use super::{Applied, Body, Credentials, Endpoint, Error, Method, Problem, Request};
+use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
 use crate::net::root_cause;
 use crate::net::tls::{ClientTls, refusal};
 use bytes::Bytes;
@@ -139,13 +139,20 @@ impl Client {
         let body = load(&request.body)?;
         let first = self.current.load(Ordering::Relaxed);
         let count = self.options.endpoints.len();
-        let mut failure = None;
+        let (mut failure, mut uncertain) = (None, None);
         for index in (0..count).map(|step| (first + step) % count) {
-            let outcome = self.attempt(&self.options.endpoints[index], &request, body.clone().map(Into::into)).await;
-            match outcome {
+            match self.attempt_with_fallback(&self.options.endpoints[index], &request, body.clone()).await {
                 Ok(stream) => {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(stream);
+                }
+                Err(error @ Error::Lost { .. }) => {
+                    // A proxy accepts connections while its member is down, so later requests must start elsewhere.
+                    self.current.store((index + 1) % count, Ordering::Relaxed);
+                    uncertain = Some(error);
+                    if !request.is_repeatable() {
+                        break;
+                    }
                 }
                 Err(error) if error.may_go_elsewhere(request.read_only) => {
                     // A member's own words tell more than an unreachable neighbour.
@@ -153,10 +160,27 @@ impl Client {
                         failure = Some(error);
                     }
                 }
-                Err(error) => return Err(error),
+                // These are the write's own result. Other refusals say nothing about an earlier attempt.
+                Err(error) if matches!(error.kind(), Kind::NotFound | Kind::ConditionFailed | Kind::Held) => {
+                    return Err(error);
+                }
+                Err(error) => return Err(uncertain.unwrap_or(error)),
             }
         }
-        Err(failure.unwrap_or_else(|| Error::Usage("there is no endpoint to talk to".to_owned())))
+        Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("there is no endpoint to talk to".to_owned())))
+    }
+
+    async fn attempt_with_fallback(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<Bytes>,
+    ) -> Result<Stream, Error> {
+        let fallback = match self.attempt(endpoint, request, body.clone().map(Into::into)).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => request.fallback_after(&error).ok_or(error)?,
+        };
+        self.attempt(endpoint, &fallback, body.map(Into::into)).await
     }
 
     /// Sends a body that can be read only once, to the endpoint that answered last.
@@ -190,7 +214,14 @@ impl Client {
         outcome
     }
 
-    async fn attempt_once(
+    /// Sends a request to a server that is not Tenure, and returns the status of its whole answer.
+    pub(crate) async fn fetch_status(&self, request: &Request) -> Result<u16, Error> {
+        let stream = self.exchange(&self.options.endpoints[0], request, None).await?;
+        Ok(stream.collect(self.deadline(request)).await?.status())
+    }
+
+    /// Sends a request and reads the head of the answer, whatever its status.
+    async fn exchange(
         &self,
         endpoint: &Endpoint,
         request: &Request,
@@ -222,14 +253,28 @@ impl Client {
             headers: response.headers().clone(),
             endpoint: endpoint.to_string(),
         };
-        let stream = Stream { head, response, read_only: request.read_only };
+        Ok(Stream { head, response, read_only: request.read_only })
+    }
+
+    async fn attempt_once(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<reqwest::Body>,
+    ) -> Result<Stream, Error> {
+        let stream = self.exchange(endpoint, request, body).await?;
         if stream.head.status < 400 {
             return Ok(stream);
         }
         // The status already tells the outcome; a body that breaks off only costs the explanation.
-        let status = stream.head.status;
+        let (head, status) = (stream.head.clone(), stream.head.status);
         let body = stream.collect(Some(GRACE)).await.map(|answer| answer.body).unwrap_or_default();
         let mut problem = Problem::decode(status, &body);
+        // A member names itself, except before it has joined a cluster. Then it sends a problem that is retryable.
+        let is_from_member = head.header("tenure-served-by").is_some() || problem.retryable;
+        if matches!(status, 502..=504) && !is_from_member {
+            return Err(head.cut_short(request.read_only, format!("a proxy answered with status {status}")));
+        }
         if request.read_only {
             problem.applied = Some(Applied::No);
         }
@@ -347,7 +392,7 @@ impl Stream {
         }
     }
 
-    fn broken(&self, message: String) -> Error {
+    pub(super) fn broken(&self, message: String) -> Error {
         self.head.cut_short(self.read_only, message)
     }
 

@@ -1,6 +1,9 @@
 //! The command line against a real member: every command, exit code and output mode, by the real
 //! binary. What a terminal would change is tested beside the code; here nothing is a terminal.
 
+mod limits;
+mod round_trips;
+
 use crate::support;
 use crate::support::ports::free_port;
 use crate::support::skip::is_skipped_without;

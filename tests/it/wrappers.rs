@@ -1,6 +1,8 @@
 //! The command line's wrappers around commands, and what else is waited for there, by driving the real binary:
 //! signals, exit codes, a claim that is lost, and that a command has ended before the next one begins.
 
+mod process_trees;
+
 use crate::support::skip::is_skipped_without;
 use crate::support::{Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};

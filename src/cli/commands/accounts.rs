@@ -6,7 +6,7 @@ use crate::cli::credentials::new_login;
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Body, Method, Request, encode_component};
+use crate::client::{Method, Request, encode_component};
 use serde_json::{Value, json};
 
 const USERS: &str = "/v1/users";
@@ -19,8 +19,7 @@ pub(super) fn at(root: &str, name: &str) -> String {
 }
 
 pub(super) fn with_json(method: Method, path: impl Into<String>, body: &Value) -> Request {
-    let body = Body::Inline(body.to_string().into());
-    Request::new(method, path).header("Content-Type", "application/json").body(body)
+    Request::new(method, path).json(body)
 }
 
 /// `app/` and `app*` are all keys that begin so, anything else is the key itself.
@@ -58,15 +57,15 @@ pub(in crate::cli) async fn user(session: &mut Session, command: &UserCommand) -
         UserCommand::Passwd(passwd) => {
             session.no_curl_with_secrets()?;
             let (name, password) = new_login(&passwd.login.0, passwd.new_password_file.as_deref(), INSTEAD)?;
-            let request = with_json(Method::Patch, at(USERS, &name), &json!({"password": password}));
+            let request = Request::on_name(Method::Patch, USERS, &name, "").json(&json!({"password": password}));
             change(session, &request, &format!("user {name} has the new password; tokens from before have ended")).await
         }
         UserCommand::Roles(user) => {
-            let request = with_json(Method::Patch, at(USERS, &user.name), &json!({"roles": user.roles}));
+            let request = Request::on_name(Method::Patch, USERS, &user.name, "").json(&json!({"roles": user.roles}));
             change(session, &request, &format!("user {} has the roles {}", user.name, joined(&json!(user.roles)))).await
         }
         UserCommand::Remove(user) => {
-            let request = Request::new(Method::Delete, at(USERS, &user.name));
+            let request = Request::on_name(Method::Delete, USERS, &user.name, "");
             change(session, &request, &format!("user {} is gone", user.name)).await
         }
     }
@@ -82,11 +81,11 @@ pub(in crate::cli) async fn role(session: &mut Session, command: &RoleCommand) -
             list(session, ROLES, "roles", &["NAME", "ALLOWS"], row).await
         }
         RoleCommand::Set(set) => {
-            let request = with_json(Method::Put, at(ROLES, &set.name), &json!({"rules": rules(set)}));
+            let request = Request::on_name(Method::Put, ROLES, &set.name, "").json(&json!({"rules": rules(set)}));
             change(session, &request, &format!("role {} is as said", set.name)).await
         }
         RoleCommand::Remove(role) => {
-            let request = Request::new(Method::Delete, at(ROLES, &role.name));
+            let request = Request::on_name(Method::Delete, ROLES, &role.name, "");
             change(session, &request, &format!("role {} is gone", role.name)).await
         }
     }

@@ -153,7 +153,7 @@ pub(in crate::cli) fn restore(
     let options = RestoreOptions { name };
     let report = restore_offline(file, data_dir, &options).map_err(failed)?;
     if mode == Mode::Human {
-        out.line(format!(
+        out.lines(format!(
             "restored {} keys into {}: revision {} (the backup's {}; older ones count as compacted)",
             report.keys,
             data_dir.display(),

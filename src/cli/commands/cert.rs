@@ -124,7 +124,7 @@ fn show(args: &CertShow, mode: Mode, out: &mut Out) -> Result<(), CliError> {
         for certificate in read_certificates(path)? {
             let facts = about(&certificate).map_err(|why| CliError::other(format!("{}: {why}", path.display())))?;
             match mode {
-                Mode::Human => out.line(lines(path, &facts))?,
+                Mode::Human => out.lines(lines(path, &facts))?,
                 _ => documents.push(document(path, &facts)),
             }
         }

@@ -1,6 +1,7 @@
 //! `discover`: who offers a service: as a list, as changes, or in a file that a template makes (`keep`).
 
 mod keep;
+mod mask;
 mod roster;
 mod template;
 
@@ -45,7 +46,7 @@ pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> 
     let roster = services.list().await?;
     match (&kept, &args.template) {
         (Some(kept), _) => kept.once(&roster).await,
-        (None, Some(template)) => session.out.bytes(template::filled(template, &args.services, &roster)?.as_bytes()),
+        (None, Some(template)) => session.out.value(template::filled(template, &args.services, &roster)?.as_bytes()),
         (None, None) => list(&mut session.out, mode, &roster),
     }
 }
@@ -106,7 +107,7 @@ fn differ(out: &mut Out, mode: Mode, known: &Roster, now: &Roster) -> Result<(),
         }
         let style = if what == "gone" { Style::new().red() } else { Style::new().green() };
         let what = out.paint(&format!("{what:<7}"), style);
-        out.line(format!("{what} {}", row(instance).join("  ").trim_end()))?;
+        out.raw_line(format!("{what} {}", row(instance).join("  ").trim_end()))?;
     }
     Ok(())
 }

@@ -62,10 +62,10 @@ fn tell(session: &mut Session, examined: &Examined, findings: &[Finding]) -> Res
             Level::Note => ("NOTE", Style::new().cyan()),
         };
         let label = session.out.paint(label, style);
-        session.out.line(format!("{label}  {}", laid_out(&finding.problem)))?;
-        session.out.line(format!("      {}", laid_out(&finding.advice)))?;
+        session.out.raw_line(format!("{label}  {}", laid_out(&finding.problem)))?;
+        session.out.lines(format!("      {}", finding.advice))?;
         if !finding.command.is_empty() {
-            session.out.line(format!("      $ {}", laid_out(&finding.command)))?;
+            session.out.lines(format!("      $ {}", finding.command))?;
         }
     }
     let looked = examined.own().count();

@@ -122,7 +122,7 @@ fn diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Resul
         let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
         let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.what());
         let head = session.out.paint(&head, Style::new().yellow());
-        session.out.line(head)?;
+        session.out.raw_line(head)?;
         let older = items.get(index + 1);
         if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
             session.out.line("  (the version before it is not known any more)")?;
@@ -143,7 +143,7 @@ pub(super) fn diff(out: &mut Out, before: &[u8], after: &[u8]) -> Result<(), Cli
             _ => Style::new(),
         };
         let line = out.paint(&line, style);
-        out.line(line)?;
+        out.raw_line(line)?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use super::transfer::{Counted, NDJSON, opened};
 use crate::cli::args::{Import, OnConflict};
 use crate::cli::exit::CliError;
-use crate::cli::forms::{self, Form};
+use crate::cli::forms::{self, Form, Pair, WHOLE_BYTES_MAX};
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, note};
 use crate::client::{Body, Error, Method, Request, Upload};
@@ -11,13 +11,21 @@ use clap::ValueEnum as _;
 use serde_json::Value;
 use std::io::Cursor;
 use std::path::Path;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 
 const EXPECTED: &str = r#"{"key":"app/host","value":"db1"}"#;
-/// What is looked at to tell a form.
+/// How much is read before and after the end of the first line, to tell NDJSON from other formats.
 const HEAD_BYTES: u64 = 64 << 10;
-/// What is converted is held as a whole.
-const WHOLE_BYTES_MAX: u64 = 256 << 20;
+/// A file with a longer first line is read whole.
+const FIRST_LINE_BYTES_MAX: u64 = 32 << 20;
+
+/// An input that is ready to be sent.
+struct Prepared {
+    form: Form,
+    upload: Upload,
+    /// If the input was converted, the entry behind each line that is sent.
+    pairs: Vec<Pair>,
+}
 
 pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
     if let Some(urls) = &args.from_etcd {
@@ -37,23 +45,30 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
     }
     let request = args.fence.guard(request);
     let from_stdin = args.file == Path::new("-");
+    let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     let named = args.from.or_else(|| forms::by_name(&args.file));
-    if named.is_some_and(|form| form != Form::Ndjson) {
-        session.no_curl("an import that is converted first")?;
-    }
-    let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
-    if session.prints_curl(&request.clone().body(body))? {
-        return Ok(());
-    }
-    let (upload, keys) = if from_stdin {
-        prepared(args, named, "standard input", tokio::io::stdin(), None).await?
-    } else {
+    let read_input = async || {
+        if from_stdin {
+            return prepare(args, named, &shown, tokio::io::stdin(), None).await;
+        }
         let (file, length) = opened(&args.file).await?;
-        prepared(args, named, &args.file.display().to_string(), file, length).await?
+        prepare(args, named, &shown, file, length).await
     };
+    if let Err(refusal) = session.no_curl("an import that is converted first") {
+        let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
+        if form.is_some_and(|form| form != Form::Ndjson) {
+            return Err(refusal);
+        }
+        let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
+        return session.prints_curl(&request.body(body)).map(drop);
+    }
+    let Prepared { form, upload, pairs } = read_input().await?;
     // A stream can be sent once only: first find a member that answers.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
-    let answer = session.client.upload(&request, upload).await.map_err(|error| with_what_stays(error, &keys))?;
+    let answer = session.client.upload(&request, upload).await.map_err(|error| with_what_stays(error, &pairs))?;
+    if args.from.is_none() {
+        note(&format!("{shown} was read as {}", form_name(form)));
+    }
     if mode != Mode::Human {
         return session.out.json_as_sent(&answer.body);
     }
@@ -64,54 +79,73 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
     ))
 }
 
-/// What is to be sent; if it was converted, with the key of each line.
-async fn prepared(
+fn form_name(form: Form) -> String {
+    form.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+}
+
+async fn prepare(
     args: &Import,
     named: Option<Form>,
     shown: &str,
-    mut reader: impl AsyncRead + Unpin + Send + 'static,
+    reader: impl AsyncRead + Unpin + Send + 'static,
     length: Option<u64>,
-) -> Result<(Upload, Vec<Vec<u8>>), CliError> {
-    let mut bytes = Vec::new();
+) -> Result<Prepared, CliError> {
+    let (mut reader, mut bytes) = (BufReader::new(reader), Vec::new());
     let unreadable = |error| CliError::io(shown, &error);
+    let refused = |why: String| CliError::other(format!("{shown}: {why}"));
+    let unconverted = |upload| Ok(Prepared { form: Form::Ndjson, upload, pairs: Vec::new() });
     (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if named.is_none() && bytes.len() as u64 == HEAD_BYTES {
+        (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
+        (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    }
     let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    let form = named.unwrap_or_else(|| forms::by_content(&String::from_utf8_lossy(&bytes)));
-    if form == Form::Ndjson && !is_utf16 {
-        return Ok((Upload::from_reader(Counted::new(Cursor::new(bytes).chain(reader), length)), Vec::new()));
+    let is_ndjson =
+        named.map_or_else(|| forms::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
+    if is_ndjson && !is_utf16 {
+        return unconverted(Upload::from_reader(Counted::new(Cursor::new(bytes).chain(reader), length)));
     }
-    reader.take(WHOLE_BYTES_MAX).read_to_end(&mut bytes).await.map_err(unreadable)?;
-    if bytes.len() as u64 >= WHOLE_BYTES_MAX {
-        let limit = WHOLE_BYTES_MAX >> 20;
-        return Err(CliError::other(format!("{shown} is longer than {limit} MiB; only what `export` writes may be")));
+    let limit =
+        format!("the limit is {} MiB; split it, or use --from ndjson if `export` wrote it", WHOLE_BYTES_MAX >> 20);
+    if let Some(length) = length.filter(|length| *length > WHOLE_BYTES_MAX) {
+        return Err(refused(format!("it is {length} bytes long, {limit}")));
     }
-    let text = forms::text_of(bytes, named).map_err(|why| CliError::other(format!("{shown}: {why}")))?;
-    let form = named.unwrap_or_else(|| forms::by_content(&text));
+    reader.take(WHOLE_BYTES_MAX + 1 - bytes.len() as u64).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if bytes.len() as u64 > WHOLE_BYTES_MAX {
+        return Err(refused(format!("it is too long, {limit}")));
+    }
+    let text = forms::text_of(bytes, named).map_err(refused)?;
+    let form = named.map_or_else(|| forms::recognise(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
-        return Ok((Upload::from_reader(Cursor::new(text)), Vec::new()));
+        return unconverted(Upload::from_reader(Cursor::new(text)));
     }
-    let name = form.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned());
     let converted = forms::convert(&text, form, &args.separator).map_err(|why| {
-        let error = CliError::other(format!("{shown}, read as {name}: {why}"));
+        let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
         if args.from.is_some() { error } else { error.advised("--from names another form".to_owned()) }
     })?;
-    converted.notes.iter().for_each(|line| note(line));
-    let lines = converted.lines();
-    Ok((Upload::from_reader(Cursor::new(lines)), converted.pairs.into_iter().map(|pair| pair.key).collect()))
+    converted.notes().for_each(|text| note(&format!("{shown}, {text}")));
+    let lines: String = converted.pairs.iter().map(Pair::to_ndjson).collect();
+    Ok(Prepared { form, upload: Upload::from_reader(Cursor::new(lines)), pairs: converted.pairs })
 }
 
-/// An import is not atomic as a whole: what came before the failure is told. Of a file that was converted, the line is
-/// one that nobody has seen.
-fn with_what_stays(error: Error, keys: &[Vec<u8>]) -> CliError {
-    let count = |name| error.problem().and_then(|problem| problem.more.get(name)?.as_u64()).filter(|count| *count > 0);
-    let line = count("line").map(|line| {
-        let key = usize::try_from(line).ok().and_then(|line| keys.get(line - 1));
-        match key {
-            Some(key) => format!("it is about {}", crate::cli::output::shown(key)),
-            None => format!("it is in line {line}; a line is an object like {EXPECTED}, and --from names other forms"),
+/// An import is not atomic as a whole: what came before the failure is told. The member counts the lines that were sent,
+/// which are not those of a converted file.
+fn with_what_stays(error: Error, pairs: &[Pair]) -> CliError {
+    let Some(problem) = error.problem().cloned() else { return error.into() };
+    let count = |name| problem.more.get(name)?.as_u64().filter(|count| *count > 0);
+    let (mut error, mut hints) = (CliError::from(error), Vec::new());
+    if let Some(line) = count("line") {
+        if let Some(pair) = usize::try_from(line).ok().and_then(|line| pairs.get(line - 1)) {
+            let message = error.message().replace(&format!(" of line {line} "), &format!(" of line {} ", pair.line));
+            error = error.said(message);
+            hints.push(format!("it is about {}, in line {}", crate::cli::output::shown(&pair.key), pair.line));
+        } else {
+            hints.push(format!(
+                "it is in line {line}; a line is an object like {EXPECTED}, and --from names other forms"
+            ));
         }
-    });
-    let stays = count("imported").map(|count| format!("{count} entries were imported before that, and stay"));
-    let hints: Vec<String> = line.into_iter().chain(stays).collect();
-    if hints.is_empty() { error.into() } else { CliError::from(error).advised(hints.join(". ")) }
+    }
+    hints.extend(count("imported").map(|count| format!("{count} entries were imported before that, and stay")));
+    hints.extend(crate::cli::advice::hint(&problem));
+    if hints.is_empty() { error } else { error.advised(hints.join(". ")) }
 }

@@ -221,7 +221,7 @@ async fn hold(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
         let held: held::Line =
             serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
         match (mode, held.ttl_ms) {
-            (Mode::Ndjson, _) => session.out.bytes(&line).and_then(|()| session.out.bytes(b"\n"))?,
+            (Mode::Ndjson, _) => session.out.json_line_as_sent(&line)?,
             (_, Some(ttl_ms)) => session.out.line(format!("{} {id}, {} left", held.r#type, time(ttl_ms)))?,
             (_, None) => {}
         }

@@ -5,17 +5,13 @@ use crate::cli::args::{LeaderCommand, MemberAdd, MemberCommand, MemberReplace};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Method, Request, encode_component, quote};
+use crate::client::{Method, Request, quote};
 use serde_json::Value;
 use std::time::Duration;
 
 const MEMBERS: &str = "/v1/cluster/members";
 /// What the change itself may take, besides the wait for the learner.
 const CHANGE: Duration = Duration::from_secs(10);
-
-fn path(member: &str, action: &str) -> String {
-    format!("{MEMBERS}/{}{action}", encode_component(member.as_bytes()))
-}
 
 pub(in crate::cli) async fn member(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
     match command {
@@ -32,7 +28,7 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
             Ok(())
         }
         MemberCommand::Promote(promote) => {
-            let request = Request::new(Method::Post, path(&promote.member, "/promote"))
+            let request = Request::on_name(Method::Post, MEMBERS, &promote.member, "/promote")
                 .with("wait", duration_text(promote.wait))
                 .maybe("max_lag", promote.max_lag)
                 .waiting(promote.wait + CHANGE);
@@ -42,14 +38,14 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
             Ok(())
         }
         MemberCommand::Remove(remove) => {
-            let request = Request::new(Method::Delete, path(&remove.member, "")).flag("force", remove.force);
+            let request = Request::on_name(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
             if changed(session, request).await?.is_some() {
                 session.out.line(format!("{} is no member any more", remove.member))?;
             }
             Ok(())
         }
         MemberCommand::Replace(MemberReplace { old, name, peer_url, wait }) => {
-            let request = Request::new(Method::Post, path(old, "/replace"))
+            let request = Request::on_name(Method::Post, MEMBERS, old, "/replace")
                 .with("name", name)
                 .with("peer_url", peer_url)
                 .with("wait", duration_text(*wait))

@@ -203,7 +203,7 @@ fn difference(session: &mut Session, item: &Value, keys_only: bool) -> Result<()
     let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
     let head = format!("{:<8} {}  revision {}{at}{by}", item.change, item.key(), item.revision);
     let head = session.out.paint(&head, Style::new().yellow());
-    session.out.line(head)?;
+    session.out.raw_line(head)?;
     if keys_only {
         return Ok(());
     }

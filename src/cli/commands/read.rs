@@ -8,7 +8,9 @@ use crate::cli::exit::{CliError, NOT_FOUND};
 use crate::cli::output::{Mode, shown};
 use crate::cli::render::{self, Pair};
 use crate::cli::session::{Session, duration_text, note, reading};
-use crate::client::{Entry, Follow, Followed, Method, Request, quote};
+use crate::client::{Answer, Client, Entry, Error, Follow, Followed, Kind, Method, Request, quote};
+use crate::env::host_time;
+use crate::model::limits::WAIT_MAX_MS;
 use owo_colors::Style;
 use serde::Serialize;
 use serde_json::json;
@@ -29,6 +31,9 @@ const RANGE: &str = "/v1/kv";
 /// Clears a terminal and goes to its top.
 const CLEAR: &[u8] = b"\x1b[H\x1b[2J";
 const REDRAW_AFTER: Duration = Duration::from_millis(200);
+const RECONNECT_AFTER: Duration = Duration::from_millis(200);
+/// How long after the end of a wait its answer may take.
+const WAIT_MARGIN: Duration = Duration::from_secs(1);
 
 pub(in crate::cli) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
     match chosen(args.target.key.as_ref(), args.target.prefix.as_ref())? {
@@ -49,7 +54,11 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     if session.prints_curl(&request)? {
         return Ok(());
     }
-    let answer = session.send(&request).await.map_err(|error| match error.exit_code() {
+    let answer = match args.wait {
+        Some(wait) => wait_for_key(&session.client, &request, wait).await.map_err(CliError::from),
+        None => session.send(&request).await,
+    };
+    let answer = answer.map_err(|error| match error.exit_code() {
         NOT_FOUND if key.ends_with(b"/") => {
             error.advised(format!("`tenure get --prefix {}` prints everything below it", quote(key)))
         }
@@ -75,6 +84,33 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     }
 }
 
+/// Waits for the whole time, across broken connections and beyond the longest wait that a member allows.
+async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Result<Answer, Error> {
+    let (deadline, longest) = (host_time().saturating_add(wait), Duration::from_millis(WAIT_MAX_MS));
+    let mut was_connected = false;
+    loop {
+        let began = host_time();
+        let step = deadline.saturating_sub(began).min(longest);
+        let request = request.clone().with("wait", duration_text(step)).waiting(step);
+        if step.is_zero() {
+            return client.send(&request).await;
+        }
+        // The client gives each endpoint the whole step, so the total needs its own bound.
+        let Ok(result) = tokio::time::timeout(step + WAIT_MARGIN, client.send(&request)).await else {
+            client.prefer_next();
+            continue;
+        };
+        let Err(error) = result else { return result };
+        let waited = host_time().saturating_sub(began);
+        was_connected |= waited > WAIT_MARGIN || !matches!(error, Error::Unreachable { .. } | Error::Insecure { .. });
+        match error.kind() {
+            Kind::Unavailable if was_connected => tokio::time::sleep(RECONNECT_AFTER).await,
+            Kind::NotFound if waited + WAIT_MARGIN > longest => {}
+            _ => return Err(error),
+        }
+    }
+}
+
 /// Which revision there was at the time that was typed.
 fn note_time(read: &ReadFrom, revision: impl std::fmt::Display) {
     if read.rev.as_ref().is_some_and(|when| when.revision().is_none()) {
@@ -89,7 +125,7 @@ fn meta(session: &mut Session, entry: &Entry) -> Result<(), CliError> {
         ("create_revision", entry.create_revision.to_string()),
         ("version", entry.version.to_string()),
     ];
-    rows.extend(entry.content_type.clone().map(|content_type| ("content_type", content_type)));
+    rows.extend(entry.content_type.clone().map(|content_type| ("content_type", shown(content_type.as_bytes()))));
     rows.extend(entry.lease.clone().map(|lease| ("lease", lease)));
     let ttl = entry.ttl_ms.map(|ttl_ms| duration_text(Duration::from_millis(ttl_ms)));
     rows.extend(ttl.map(|ttl| ("ttl", ttl)));
@@ -97,7 +133,7 @@ fn meta(session: &mut Session, entry: &Entry) -> Result<(), CliError> {
     rows.push(("value", shown(&entry.value_bytes())));
     for (name, value) in rows {
         let name = session.out.paint(&format!("{name:<15}"), Style::new().bold());
-        session.out.line(format!("{name} {value}"))?;
+        session.out.raw_line(format!("{name} {value}"))?;
     }
     Ok(())
 }
@@ -288,7 +324,7 @@ impl Listing {
         if std::mem::take(&mut self.header_due) {
             let header = long_line("REVISION", "VERSION", "SIZE", "TYPE", "KEY");
             let header = session.out.paint(&header, Style::new().bold());
-            session.out.line(header)?;
+            session.out.raw_line(header)?;
         }
         for (key, entry) in rows {
             if mode == Mode::Value {
@@ -307,11 +343,11 @@ impl Listing {
                     &entry.mod_revision.to_string(),
                     &entry.version.to_string(),
                     &entry.value_len().to_string(),
-                    entry.content_type.as_deref().unwrap_or("-"),
+                    &shown(entry.content_type.as_deref().unwrap_or("-").as_bytes()),
                     &name,
                 ),
             };
-            session.out.line(line)?;
+            session.out.raw_line(line)?;
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Resu
         CliError::Failed { message: error.to_string(), hint: Some(hint.to_owned()), code: OTHER }
     })?;
     if mode == Mode::Human {
-        out.line(format!(
+        out.lines(format!(
             "recovered {} keys into {}: revision {} (found up to revision {}, log entry {} of term {})",
             report.keys,
             args.into.display(),

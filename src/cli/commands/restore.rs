@@ -132,7 +132,7 @@ fn told(restored: &Restored, into: &str, mode: Mode, out: &mut Out) -> Result<()
         }))?;
         return out.flush();
     }
-    out.line(format!(
+    out.lines(format!(
         "restored {keys} keys into {into}: as of {}, revision {revision} (then {})",
         moment(at.at_ms),
         at.revision

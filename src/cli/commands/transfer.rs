@@ -38,10 +38,7 @@ pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Resu
     while let Some(line) = lines.next().await? {
         match &mut target {
             Some(target) => target.line(&line)?,
-            None => {
-                session.out.bytes(&line)?;
-                session.out.bytes(b"\n")?;
-            }
+            None => session.out.json_line_as_sent(&line)?,
         }
         if let Some(progress) = &mut progress {
             progress.add(line.len() + 1);

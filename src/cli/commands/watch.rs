@@ -9,6 +9,7 @@ use crate::cli::args::{Verbatim, Watch};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, note};
+use crate::cli::signals;
 use crate::cli::when::When;
 use crate::client::{Follow, Followed, Method, Request};
 use checkpoint::Checkpoint;
@@ -28,11 +29,10 @@ pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result
         return Ok(());
     }
     let mut follow = Follow::new(&session.client, request, after);
-    let mut signals = Signals::listen()?;
     let ended = if args.command.is_empty() {
-        show::show(&mut follow, &mut session.out, mode, &mut checkpoint, &mut signals).await
+        show::show(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen()?).await
     } else {
-        run::run(&mut follow, args, &mut checkpoint, &mut signals).await
+        run::run(&mut follow, args, &mut checkpoint, &mut signals::Signals::listen_unless_ignored()?).await
     };
     let saved = checkpoint.map_or(Ok(()), |mut checkpoint| checkpoint.flush());
     ended.and(saved)

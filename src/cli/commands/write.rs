@@ -131,7 +131,7 @@ pub(super) fn can_ask() -> bool {
 
 pub(super) fn confirmed(question: &str) -> Result<bool, CliError> {
     let mut stderr = std::io::stderr();
-    write!(stderr, "{question} [y/N] ")
+    write!(stderr, "{} [y/N] ", shown(question.as_bytes()))
         .and_then(|()| stderr.flush())
         .map_err(|error| CliError::io("stderr", &error))?;
     let mut answer = String::new();
@@ -222,8 +222,8 @@ pub(super) fn written<T: for<'de> Deserialize<'de>>(
 ) -> Result<(), CliError> {
     match mode {
         Mode::Json => session.out.json_as_sent(&answer.body),
-        Mode::Ndjson => session.out.bytes(answer.body.trim_ascii_end()).and_then(|()| session.out.bytes(b"\n")),
-        Mode::Value => session.out.line(say(answer.json()?).1),
-        _ => session.out.line(say(answer.json()?).0),
+        Mode::Ndjson => session.out.json_line_as_sent(&answer.body),
+        Mode::Value => session.out.value_line(say(answer.json()?).1),
+        _ => session.out.lines(say(answer.json()?).0),
     }
 }

@@ -1,19 +1,23 @@
-//! JSON: any tree, and what Consul and etcd write of their keys.
+//! JSON: any tree, and what Tenure, Consul and etcd write of their keys.
 
-use super::tree::{DEPTH_MAX, Tree};
+use super::source::Source;
+use super::tree::{Member, Tree, check_depth};
 use super::{Converted, Pair};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
-use serde::de::{Deserializer, Error, MapAccess, Visitor};
+use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
+use serde_json::Value;
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// An object's members in their order, each as it was written: numbers keep their digits.
-struct Members(Vec<(String, Box<RawValue>)>);
+const INCOMPLETE: &str = "the listing is incomplete: there were more keys than the file holds";
 
-impl<'de> Deserialize<'de> for Members {
+/// An object's members in their order, each as it was written: numbers keep their digits.
+struct Members<'t>(Vec<(String, &'t RawValue)>);
+
+impl<'de> Deserialize<'de> for Members<'de> {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
         json.deserialize_map(Reading)
     }
@@ -22,51 +26,57 @@ impl<'de> Deserialize<'de> for Members {
 struct Reading;
 
 impl<'de> Visitor<'de> for Reading {
-    type Value = Members;
+    type Value = Members<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Members, A::Error> {
-        let (mut members, mut names) = (Vec::new(), BTreeSet::new());
-        while let Some((name, value)) = object.next_entry::<String, Box<RawValue>>()? {
-            if !names.insert(name.clone()) {
-                return Err(A::Error::custom(format_args!("{name} is given twice")));
-            }
-            members.push((name, value));
-        }
-        Ok(Members(members))
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| object.next_entry().transpose()).collect::<Result<_, _>>().map(Members)
     }
 }
 
-pub(super) fn tree(text: &str) -> Result<Tree, String> {
-    let whole: &RawValue = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    grown(whole, 0).map_err(|error| error.to_string())
-}
-
-fn grown(value: &RawValue, depth: usize) -> Result<Tree, serde_json::Error> {
-    if depth > DEPTH_MAX {
-        return Err(Error::custom("there is too much within each other"));
-    }
-    let text = value.get();
-    Ok(match text.as_bytes().first() {
-        Some(b'{') => {
-            let Members(members) = serde_json::from_str(text)?;
-            let member = |(name, value): (String, Box<RawValue>)| Ok((name.into_bytes(), grown(&value, depth + 1)?));
-            Tree::Map(members.into_iter().map(member).collect::<Result<_, serde_json::Error>>()?)
-        }
-        Some(b'[') => {
-            let items: Vec<Box<RawValue>> = serde_json::from_str(text)?;
-            Tree::List(items.iter().map(|item| grown(item, depth + 1)).collect::<Result<_, _>>()?)
-        }
-        Some(b'"') => Tree::Text(serde_json::from_str::<String>(text)?.into_bytes()),
-        _ => Tree::Literal(text.to_owned()),
+/// Parses a part of the file that starts on `line`. Errors name the line in the file, not in the part.
+fn parse_part<'t, T: Deserialize<'t>>(line: usize, part: &'t RawValue) -> Result<T, String> {
+    serde_json::from_str(part.get()).map_err(|error| {
+        let text = error.to_string();
+        let problem = text.rsplit_once(" at line ").map_or(&*text, |(problem, _)| problem);
+        format!("line {}: {problem}", line + error.line().saturating_sub(1))
     })
 }
 
-fn bytes(key: &str, base64: Option<&str>) -> Result<Vec<u8>, String> {
-    STANDARD.decode(base64.unwrap_or_default()).map_err(|error| format!("{key}: the value is no base64: {error}"))
+pub(super) fn tree(text: &str) -> Result<Tree, String> {
+    read_tree(&Source::new(text), serde_json::from_str(text).map_err(|error| error.to_string())?, 0)
+}
+
+fn read_tree(source: &Source<'_>, value: &RawValue, depth: usize) -> Result<Tree, String> {
+    let line = source.line_of(value.get());
+    check_depth(line, depth)?;
+    Ok(match value.get().as_bytes().first() {
+        Some(b'{') => {
+            let Members(members) = parse_part(line, value)?;
+            let mut names = BTreeSet::new();
+            let members = members.iter().map(|(name, value)| {
+                let line = source.line_of(value.get());
+                if !names.insert(name) {
+                    return Err(format!("line {line}: {name} is given twice"));
+                }
+                Ok(Member { name: name.as_bytes().to_vec(), line, value: read_tree(source, value, depth + 1)? })
+            });
+            Tree::Map(members.collect::<Result<_, _>>()?)
+        }
+        Some(b'[') => {
+            let items: Vec<&RawValue> = parse_part(line, value)?;
+            Tree::List(items.iter().map(|item| read_tree(source, item, depth + 1)).collect::<Result<_, _>>()?)
+        }
+        Some(b'"') => Tree::Text(parse_part::<String>(line, value)?.into_bytes()),
+        _ => Tree::Literal(value.get().to_owned()),
+    })
+}
+
+fn decode(line: usize, field: &str, base64: &str) -> Result<Vec<u8>, String> {
+    STANDARD.decode(base64).map_err(|error| format!("line {line}: the {field} is not base64: {error}"))
 }
 
 #[derive(Deserialize)]
@@ -75,54 +85,119 @@ struct ConsulPair {
     #[serde(default)]
     flags: u64,
     value: Option<String>,
+    namespace: Option<String>,
+    partition: Option<String>,
 }
 
 pub(super) fn consul(text: &str) -> Result<Converted, String> {
-    let found: Vec<ConsulPair> =
-        serde_json::from_str(text).map_err(|error| format!("this is not what `consul kv export` writes: {error}"))?;
-    let flagged = found.iter().filter(|pair| pair.flags != 0).count();
-    let pair = |pair: ConsulPair| Ok(Pair::new(pair.key.clone(), bytes(&pair.key, pair.value.as_deref())?));
-    let pairs = found.into_iter().map(pair).collect::<Result<_, String>>()?;
-    let notes = (flagged > 0).then(|| format!("the flags of {flagged} keys are left out: there are none here"));
-    Ok(Converted { pairs, notes: notes.into_iter().collect() })
+    let foreign = |error: String| format!("this is not what `consul kv export` writes: {error}");
+    let (source, mut converted) = (Source::new(text), Converted::default());
+    for item in serde_json::from_str::<Vec<&RawValue>>(text).map_err(|error| foreign(error.to_string()))? {
+        let line = source.line_of(item.get());
+        let pair: ConsulPair = parse_part(line, item).map_err(foreign)?;
+        if pair.flags != 0 {
+            converted.note(line, "the flags are left out: there are none here");
+        }
+        if [pair.namespace, pair.partition].iter().flatten().any(|name| !matches!(&**name, "" | "default")) {
+            converted.note(line, "Consul's namespace and partition are left out; --ns chooses a namespace here");
+        }
+        converted.pairs.push(Pair::new(line, pair.key, decode(line, "value", &pair.value.unwrap_or_default())?));
+    }
+    Ok(converted)
 }
 
 #[derive(Deserialize)]
-struct EtcdAnswer {
-    #[serde(default)]
-    kvs: Vec<EtcdPair>,
-    #[serde(default)]
-    more: bool,
+struct EtcdAnswer<'t> {
+    header: Option<IgnoredAny>,
+    #[serde(borrow)]
+    kvs: Option<Vec<&'t RawValue>>,
+    more: Option<&'t RawValue>,
 }
 
 #[derive(Deserialize)]
 struct EtcdPair {
     key: String,
     value: Option<String>,
-    #[serde(default)]
-    lease: serde_json::Value,
+    lease: Option<Value>,
 }
 
 pub(super) fn etcdctl(text: &str) -> Result<Converted, String> {
-    let answer: EtcdAnswer = serde_json::from_str(text)
-        .map_err(|error| format!("this is not what `etcdctl get -w json` writes: {error}"))?;
-    let is_leased =
-        |pair: &&EtcdPair| !matches!(&pair.lease, serde_json::Value::Null) && pair.lease != 0 && pair.lease != "0";
-    let leased = answer.kvs.iter().filter(is_leased).count();
-    let pair = |pair: EtcdPair| {
-        let key = STANDARD.decode(&pair.key).map_err(|error| format!("{}: the key is no base64: {error}", pair.key))?;
-        let value = bytes(&String::from_utf8_lossy(&key), pair.value.as_deref())?;
-        Ok(Pair::new(key, value))
+    let foreign = |error: String| format!("this is not what `etcdctl get -w json` writes: {error}");
+    let answer: EtcdAnswer<'_> = serde_json::from_str(text).map_err(|error| foreign(error.to_string()))?;
+    if answer.header.is_none() && answer.kvs.is_none() {
+        return Err(foreign("it has neither `header` nor `kvs`".to_owned()));
+    }
+    let (source, mut converted) = (Source::new(text), Converted::default());
+    for item in answer.kvs.unwrap_or_default() {
+        let line = source.line_of(item.get());
+        let pair: EtcdPair = parse_part(line, item).map_err(foreign)?;
+        if pair.lease.is_some_and(|lease| lease != 0 && lease != "0") {
+            converted.note(line, "leases are left out: these keys stay until they are deleted");
+        }
+        let value = decode(line, "value", &pair.value.unwrap_or_default())?;
+        converted.pairs.push(Pair::new(line, decode(line, "key", &pair.key)?, value));
+    }
+    if let Some(more) = answer.more.filter(|more| more.get() == "true") {
+        converted.note(source.line_of(more.get()), INCOMPLETE);
+    }
+    Ok(converted)
+}
+
+#[derive(Deserialize)]
+struct Listing<'t> {
+    #[serde(borrow)]
+    items: Option<Vec<&'t RawValue>>,
+    more: Option<&'t RawValue>,
+    #[serde(default)]
+    prefixes: Vec<&'t RawValue>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    key: Option<String>,
+    key_base64: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    content_type: Option<String>,
+    lease: Option<String>,
+    ttl_ms: Option<u64>,
+    #[serde(flatten)]
+    others: BTreeMap<String, IgnoredAny>,
+}
+
+/// Reads one entry, an array of entries, or a listing that has them as its `items`.
+pub(super) fn entries(text: &str) -> Result<Converted, String> {
+    let whole: &RawValue = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let (source, mut converted) = (Source::new(text), Converted::default());
+    let first_line = source.line_of(whole.get());
+    let items = if whole.get().starts_with('[') {
+        parse_part(first_line, whole)?
+    } else {
+        let listing: Listing<'_> = parse_part(first_line, whole)?;
+        if let Some(sign) = listing.more.filter(|more| more.get() == "true").or(listing.prefixes.first().copied()) {
+            converted.note(source.line_of(sign.get()), INCOMPLETE);
+        }
+        listing.items.unwrap_or_else(|| vec![whole])
     };
-    let pairs = answer.kvs.into_iter().map(pair).collect::<Result<_, String>>()?;
-    let mut notes = Vec::new();
-    if leased > 0 {
-        notes.push(format!("{leased} keys had leases there; here they stay until they are deleted"));
+    converted.pairs =
+        items.iter().map(|item| read_entry(source.line_of(item.get()), item)).collect::<Result<_, _>>()?;
+    Ok(converted)
+}
+
+fn read_entry(line: usize, item: &RawValue) -> Result<Pair, String> {
+    const ASSIGNED_BY_STORE: [&str; 4] = ["create_revision", "mod_revision", "version", "size"];
+    let entry: Entry = parse_part(line, item)?;
+    if let Some(name) = entry.others.keys().find(|name| !ASSIGNED_BY_STORE.contains(&name.as_str())) {
+        return Err(format!("line {line}: the field `{name}` cannot be imported"));
     }
-    if answer.more {
-        notes.push("there were more keys than etcdctl wrote".to_owned());
-    }
-    Ok(Converted { pairs, notes })
+    let bytes = |field, text: Option<String>, base64: Option<String>| match (text, base64) {
+        (Some(text), None) => Ok(text.into_bytes()),
+        (None, Some(base64)) => decode(line, field, &base64),
+        _ => Err(format!("line {line}: an entry needs either `{field}` or `{field}_base64`")),
+    };
+    let pair =
+        Pair::new(line, bytes("key", entry.key, entry.key_base64)?, bytes("value", entry.value, entry.value_base64)?);
+    Ok(pair.with("content_type", entry.content_type).with("lease", entry.lease).with("ttl_ms", entry.ttl_ms))
 }
 
 #[cfg(test)]
@@ -133,14 +208,13 @@ mod tests {
     fn consuls_and_etcds_own() {
         let text = r#"[{"key":"app/","flags":0,"value":""},{"key":"app/a","flags":7,"value":"/w=="}]"#;
         let converted = consul(text).unwrap();
-        assert_eq!(converted.pairs, [Pair::new("app/", ""), Pair::new("app/a", &b"\xff"[..])]);
-        assert!(converted.notes[0].contains("1 keys"), "{:?}", converted.notes);
+        assert_eq!(converted.pairs, [Pair::new(1, "app/", ""), Pair::new(1, "app/a", &b"\xff"[..])]);
         assert!(consul("[{\"value\":\"\"}]").unwrap_err().contains("consul kv export"));
         let text =
             r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","value":"MQ==","lease":5},{"key":"Yg=="}],"count":2}"#;
         let converted = etcdctl(text).unwrap();
-        assert_eq!(converted.pairs, [Pair::new("a", "1"), Pair::new("b", "")]);
-        assert_eq!(converted.notes.len(), 1);
+        assert_eq!(converted.pairs, [Pair::new(1, "a", "1"), Pair::new(1, "b", "")]);
+        assert!(etcdctl(r#"{"a":1}"#).is_err());
         assert!(etcdctl(r#"{"kvs":[{"key":"*"}]}"#).is_err());
     }
 
@@ -154,6 +228,6 @@ mod tests {
     fn depth_is_limited() {
         let nested = |depth: usize| format!("{{\"a\":{}{}}}", "[".repeat(depth), "]".repeat(depth));
         assert!(tree(&nested(100)).is_ok());
-        assert!(tree(&nested(100_000)).unwrap_err().contains("too much"));
+        assert!(tree(&nested(100_000)).unwrap_err().contains("128 levels"));
     }
 }

@@ -1,32 +1,35 @@
 //! `NAME=value` files: those of shells and Compose, and Java's.
 
-use super::Pair;
+use super::{Converted, Pair};
 use std::iter::Peekable;
 use std::str::Chars;
 
+/// Only these count as blanks. Others, such as a no-break space, are part of a value.
+const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
+
 /// Quotes as a shell has them; without any, everything up to the line's end or a comment.
-pub(super) fn env(text: &str) -> Result<Vec<Pair>, String> {
-    let text = ended(text);
-    let mut reader = Reader { chars: text.chars().peekable(), line: 1 };
-    let mut pairs = Vec::new();
+pub(super) fn env(text: &str) -> Result<Converted, String> {
+    let has_unix_lines = text.split_inclusive('\n').any(|line| line.ends_with('\n') && !line.ends_with("\r\n"));
+    let mut reader =
+        Reader { chars: text.chars().peekable(), line: 1, has_unix_lines, converted: Converted::default() };
     while reader.chars.peek().is_some() {
         let start = reader.line;
         let name: String = reader.until(|c| matches!(c, '=' | '\n'));
         let name = name.trim_start().trim_end();
-        if name.is_empty() || name.starts_with('#') {
+        if name.is_empty() && reader.chars.peek() != Some(&'=') || name.starts_with('#') {
             reader.until(|c| c == '\n');
             reader.take();
             continue;
         }
         let name = name.strip_prefix("export ").map_or(name, str::trim_start).to_owned();
         let fits = |c: char| c.is_alphanumeric() || "_.-/".contains(c);
-        if reader.take() != Some('=') || !name.chars().all(fits) {
+        if reader.take() != Some('=') || name.is_empty() || !name.chars().all(fits) {
             return Err(format!("line {start}: expected NAME=value"));
         }
         let value = reader.value()?;
-        pairs.push(Pair::new(name, value));
+        reader.converted.pairs.push(Pair::new(start, name, value));
     }
-    Ok(pairs)
+    Ok(reader.converted)
 }
 
 /// Lines end here as they do on this system, whichever they were written on.
@@ -37,32 +40,55 @@ fn ended(text: &str) -> String {
 struct Reader<'t> {
     chars: Peekable<Chars<'t>>,
     line: usize,
+    /// In such a file a carriage return within quotes is part of the value. In others it ends a line.
+    has_unix_lines: bool,
+    converted: Converted,
 }
 
 impl Reader<'_> {
+    /// Takes the next character. Any kind of line end comes back as `\n`.
     fn take(&mut self) -> Option<char> {
-        let taken = self.chars.next();
-        self.line += usize::from(taken == Some('\n'));
-        taken
+        let taken = self.peek()?;
+        if self.chars.next() == Some('\r') {
+            self.chars.next_if_eq(&'\n');
+        }
+        self.line += usize::from(taken == '\n');
+        Some(taken)
+    }
+
+    fn peek(&mut self) -> Option<char> {
+        self.chars.peek().map(|c| if *c == '\r' { '\n' } else { *c })
+    }
+
+    fn take_quoted(&mut self) -> Option<char> {
+        self.chars.next_if(|c| *c == '\r' && self.has_unix_lines).or_else(|| self.take())
+    }
+
+    fn note_variable(&mut self) {
+        self.converted.note(self.line, "variables are not expanded: the value is stored with its `$`");
     }
 
     /// Everything before such a character.
     fn until(&mut self, is_end: impl Fn(char) -> bool) -> String {
         let mut text = String::new();
-        while self.chars.peek().is_some_and(|c| !is_end(*c)) {
+        while self.peek().is_some_and(|c| !is_end(c)) {
             text.extend(self.take());
         }
         text
     }
 
     fn value(&mut self) -> Result<String, String> {
-        self.until(|c| !matches!(c, ' ' | '\t'));
+        let blanks = self.until(|c| !BLANKS.contains(&c));
         if !matches!(self.chars.peek(), Some('\'' | '"')) {
-            let line = self.until(|c| c == '\n');
+            let line = blanks + &self.until(|c| c == '\n');
+            // As in a shell, `#` starts a comment only after a blank.
+            let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(BLANKS));
+            let value = comment.map_or(&*line, |(at, _)| &line[..at]).trim_matches(BLANKS);
+            if value.split('$').skip(1).any(|rest| rest.starts_with(starts_variable)) {
+                self.note_variable();
+            }
             self.take();
-            let comment = line.find(" #").or_else(|| line.find("\t#")).filter(|_| !line.starts_with('#'));
-            let value = if line.starts_with('#') { "" } else { comment.map_or(&*line, |at| &line[..at]) };
-            return Ok(value.trim_end().to_owned());
+            return Ok(value.to_owned());
         }
         let start = self.line;
         let open = || format!("line {start}: a quote does not end");
@@ -71,12 +97,18 @@ impl Reader<'_> {
         loop {
             match self.take() {
                 None | Some('\n') => return Ok(value),
-                Some('\'') => {
-                    value.push_str(&self.until(|c| c == '\''));
-                    self.take().ok_or_else(open)?;
-                }
+                Some('\'') => loop {
+                    match self.take_quoted().ok_or_else(open)? {
+                        '\'' => break,
+                        c => value.push(c),
+                    }
+                },
                 Some('"') => loop {
-                    match self.take().ok_or_else(open)? {
+                    match self.take_quoted().ok_or_else(open)? {
+                        '$' if self.peek().is_some_and(starts_variable) => {
+                            self.note_variable();
+                            value.push('$');
+                        }
                         '"' => break,
                         '\\' => match self.take().ok_or_else(open)? {
                             'n' => value.push('\n'),
@@ -105,13 +137,17 @@ impl Reader<'_> {
     }
 }
 
+fn starts_variable(c: char) -> bool {
+    c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(')
+}
+
 /// As `java.util.Properties` reads them.
-pub(super) fn properties(text: &str, separator: &str) -> Result<Vec<Pair>, String> {
+pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, String> {
     let mut pairs = Vec::new();
     let text = ended(text);
     let mut lines = text.lines().enumerate();
     while let Some((at, line)) = lines.next() {
-        let line = line.trim_start();
+        let line = line.trim_start_matches(BLANKS);
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
@@ -119,26 +155,29 @@ pub(super) fn properties(text: &str, separator: &str) -> Result<Vec<Pair>, Strin
         // A line goes on in the next one after an odd number of backslashes.
         while whole.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
             whole.pop();
-            whole.push_str(lines.next().map_or("", |(_, next)| next.trim_start()));
+            whole.push_str(lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS)));
         }
         let (name, value) = halves(&whole);
-        let unescaped = |text| unescaped(text).ok_or_else(|| format!("line {}: \\u takes four digits", at + 1));
-        pairs.push(Pair::new(unescaped(name)?.replace('.', separator), unescaped(value)?));
+        let unescaped = |text| {
+            unescaped(text)
+                .ok_or_else(|| format!("line {}: \\u takes four hex digits, and surrogates come in pairs", at + 1))
+        };
+        pairs.push(Pair::new(at + 1, unescaped(name)?.replace('.', separator), unescaped(value)?));
     }
-    Ok(pairs)
+    Ok(Converted { pairs, ..Converted::default() })
 }
 
 /// A name ends at the first `=`, `:` or blank that has no backslash before it.
 fn halves(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.char_indices().find(|(_, c)| {
-        let ends = !is_escaped && (matches!(c, '=' | ':') || c.is_whitespace());
+        let ends = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(c));
         is_escaped = *c == '\\' && !is_escaped;
         ends
     });
     let (name, rest) = line.split_at(end.map_or(line.len(), |(at, _)| at));
-    let rest = rest.trim_start();
-    let rest = rest.strip_prefix(['=', ':']).map_or(rest, str::trim_start);
+    let rest = rest.trim_start_matches(BLANKS);
+    let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS);
     (name, rest)
 }
 
@@ -153,7 +192,7 @@ fn unescaped(text: &str) -> Option<String> {
                 'r' => '\r',
                 'f' => '\u{c}',
                 'u' => {
-                    let digits: String = chars.by_ref().take(4).collect();
+                    let digits: String = chars.by_ref().take(4).filter(char::is_ascii_hexdigit).collect();
                     units.push(u16::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4)?);
                     continue;
                 }
@@ -163,22 +202,20 @@ fn unescaped(text: &str) -> Option<String> {
         };
         units.extend(c.encode_utf16(&mut [0; 2]).iter());
     }
-    Some(String::from_utf16_lossy(&units))
+    String::from_utf16(&units).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::render;
-
-    fn pairs(all: &[(&str, &str)]) -> Vec<Pair> {
-        all.iter().map(|(key, value)| Pair::new(*key, *value)).collect()
-    }
+    use crate::cli::forms::Form;
+    use crate::cli::forms::tests::{converted, pairs};
 
     #[test]
     fn env_files_as_people_write_them() {
         let text = "# a comment\r\n\r\nHOST=db1\r\nexport PORT = 5432 # usual\r\nEMPTY=\r\nSAID='it'\\''s' \r\n\
-                    MOTTO=\"two\\nlines \\\"q\\\"\" # so\r\nURL=http://a/#b\r\nSPACED=a b\r\nNONE=# nothing";
+                    MOTTO=\"two\\nlines \\\"q\\\"\" # so\r\nURL=http://a/#b\r\nSPACED=a b\r\nNONE= # nothing\r\n\
+                    COLOR=#ff8800\t# a # b\r\nKEY='a\r\nb'\r\nUNIT=5\u{a0}";
         let expected = [
             ("HOST", "db1"),
             ("PORT", "5432"),
@@ -188,9 +225,12 @@ mod tests {
             ("URL", "http://a/#b"),
             ("SPACED", "a b"),
             ("NONE", ""),
+            ("COLOR", "#ff8800"),
+            ("KEY", "a\nb"),
+            ("UNIT", "5\u{a0}"),
         ];
-        assert_eq!(env(text).unwrap(), pairs(&expected));
-        assert_eq!(env(&text.replace("\r\n", "\r")).unwrap(), pairs(&expected));
+        assert_eq!(converted(text, Form::Env), pairs(&expected));
+        assert_eq!(converted(&text.replace("\r\n", "\r"), Form::Env), pairs(&expected));
         for (wrong, line) in [("A=1\nB", "line 2"), ("A='x", "line 1"), ("A='x' y", "line 1"), ("A B=1", "line 1")] {
             assert!(env(wrong).unwrap_err().contains(line), "{wrong}");
         }
@@ -208,20 +248,7 @@ mod tests {
             ("path", "c:\\x"),
             ("empty", ""),
         ];
-        assert_eq!(properties(text, "/").unwrap(), pairs(&expected));
+        assert_eq!(converted(text, Form::Properties), pairs(&expected));
         assert!(properties("a=1\nb=\\u12", "/").unwrap_err().contains("line 2"));
-    }
-
-    #[test]
-    fn what_get_writes_comes_back() {
-        let value = "it's \"$HOME\" `x` \\ two\nlines\t # gr\u{fc}n";
-        let written = [(b"a/b c".to_vec(), value.as_bytes().to_vec()), (b"d".to_vec(), Vec::new())];
-        let text = render::properties(&written, b"").unwrap();
-        assert_eq!(properties(&text, "/").unwrap(), pairs(&[("a/b c", value), ("d", "")]));
-        let text = render::env(&written, b"").unwrap();
-        assert_eq!(env(&text).unwrap(), pairs(&[("A_B_C", value), ("D", "")]));
-        let text = render::yaml(&written, b"").unwrap();
-        let tree = super::super::yaml::tree(&text).unwrap();
-        assert_eq!(tree.flattened("/").unwrap(), pairs(&[("a/b c", value), ("d", "")]));
     }
 }

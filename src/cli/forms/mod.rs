@@ -5,15 +5,24 @@
 
 mod json;
 mod lines;
+mod shape;
+mod source;
 mod toml;
 mod tree;
 mod yaml;
 
+pub(super) use shape::{is_ndjson, recognise};
+
 use crate::client::form_of;
 use clap::ValueEnum;
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
+
+/// The limit for a file that is converted, which is held in memory as a whole.
+pub(super) const WHOLE_BYTES_MAX: u64 = 256 << 20;
+/// A note names this many lines and counts the rest.
+const NOTED_LINES_MAX: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Form {
@@ -33,6 +42,8 @@ pub(super) enum Form {
     Consul,
     /// What `etcdctl get -w json` writes
     Etcdctl,
+    /// What `get -o json` writes, or a JSON array of entries
+    Entries,
 }
 
 /// A key with what is stored under it.
@@ -40,24 +51,28 @@ pub(super) enum Form {
 pub(super) struct Pair {
     pub(super) key: Vec<u8>,
     pub(super) value: Vec<u8>,
-    /// If it is JSON that stands for more than a text.
-    is_json: bool,
+    /// Its line in the file.
+    pub(super) line: usize,
+    /// Other fields of the entry, such as `content_type`.
+    fields: Map<String, Value>,
 }
 
 impl Pair {
-    fn new(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        Self { key: key.into(), value: value.into(), is_json: false }
+    fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
+        Self { key: key.into(), value: value.into(), line, fields: Map::new() }
+    }
+
+    fn with(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
+        self.fields.extend(value.map(|value| (field.to_owned(), value.into())));
+        self
     }
 
     /// The line that an import takes.
-    fn line(&self) -> String {
-        let mut members = Map::new();
+    pub(super) fn to_ndjson(&self) -> String {
+        let mut members = self.fields.clone();
         for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
             let (name, text) = form_of(name, bytes);
             members.insert(name, text.into());
-        }
-        if self.is_json {
-            members.insert("content_type".to_owned(), "application/json".into());
         }
         Value::from(members).to_string() + "\n"
     }
@@ -67,12 +82,27 @@ impl Pair {
 #[derive(Debug, Default)]
 pub(super) struct Converted {
     pub(super) pairs: Vec<Pair>,
-    pub(super) notes: Vec<String>,
+    /// What the store cannot represent, with the lines where it occurs.
+    notes: BTreeMap<&'static str, Vec<usize>>,
 }
 
 impl Converted {
-    pub(super) fn lines(&self) -> Vec<u8> {
-        self.pairs.iter().map(Pair::line).collect::<String>().into_bytes()
+    fn note(&mut self, line: usize, text: &'static str) {
+        let lines = self.notes.entry(text).or_default();
+        if lines.last() != Some(&line) {
+            lines.push(line);
+        }
+    }
+
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        self.notes.iter().map(|(text, lines)| {
+            let named = lines.iter().take(NOTED_LINES_MAX).map(usize::to_string).collect::<Vec<_>>().join(", ");
+            match lines.len() {
+                1 => format!("line {named}: {text}"),
+                ..=NOTED_LINES_MAX => format!("lines {named}: {text}"),
+                count => format!("lines {named} and {} more: {text}", count - NOTED_LINES_MAX),
+            }
+        })
     }
 }
 
@@ -87,24 +117,6 @@ pub(super) fn by_name(file: &Path) -> Option<Form> {
         "ndjson" | "jsonl" => Some(Form::Ndjson),
         _ if name.starts_with(".env") => Some(Form::Env),
         _ => None,
-    }
-}
-
-/// By how a text begins. What is no JSON at all is taken for what `export` writes, and refused as such.
-pub(super) fn by_content(head: &str) -> Form {
-    let head = head.trim_start_matches('\u{feff}').trim_start();
-    if head.starts_with('[') {
-        return Form::Consul;
-    }
-    let Some(first) = head.strip_prefix('{').map(|rest| rest.trim_start()) else { return Form::Ndjson };
-    let is_entry = |line: &Map<String, Value>| line.contains_key("key") || line.contains_key("key_base64");
-    // The first line may be longer than what is looked at.
-    let line = head.lines().next().unwrap_or_default();
-    match serde_json::from_str::<Map<String, Value>>(line) {
-        Ok(line) if is_entry(&line) => Form::Ndjson,
-        _ if first.starts_with("\"header\"") && head.contains("\"cluster_id\"") => Form::Etcdctl,
-        Err(_) if head.lines().nth(1).is_none() && first.starts_with("\"key") => Form::Ndjson,
-        _ => Form::Json,
     }
 }
 
@@ -129,7 +141,7 @@ pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, Stri
         }
         Err(error) => {
             let upto = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            let line = upto.iter().filter(|byte| **byte == b'\n').count() + 1;
+            let line = source::count_newlines(upto) + 1;
             Err(format!("line {line} is not UTF-8: save the file in that encoding"))
         }
     }
@@ -137,37 +149,43 @@ pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, Stri
 
 /// All of a text that is not in `export`'s form.
 pub(super) fn convert(text: &str, form: Form, separator: &str) -> Result<Converted, String> {
-    let plain = |pairs| Converted { pairs, notes: Vec::new() };
     let converted = match form {
         Form::Ndjson => return Err("this is sent as it is".to_owned()),
-        Form::Json => plain(json::tree(text)?.flattened(separator)?),
-        Form::Yaml => plain(yaml::tree(text)?.flattened(separator)?),
-        Form::Toml => plain(toml::tree(text)?.flattened(separator)?),
-        Form::Env => plain(lines::env(text)?),
-        Form::Properties => plain(lines::properties(text, separator)?),
+        Form::Json => json::tree(text)?.flattened(separator)?,
+        Form::Yaml => yaml::convert(text, separator)?,
+        Form::Toml => toml::tree(text)?.flattened(separator)?,
+        Form::Env => lines::env(text)?,
+        Form::Properties => lines::properties(text, separator)?,
         Form::Consul => json::consul(text)?,
         Form::Etcdctl => json::etcdctl(text)?,
+        Form::Entries => json::entries(text)?,
     };
-    let mut seen = BTreeSet::new();
-    match converted.pairs.iter().find(|pair| !seen.insert(&pair.key)) {
-        Some(twice) => Err(format!("{} is given twice", String::from_utf8_lossy(&twice.key))),
-        None => Ok(converted),
+    let mut seen = BTreeMap::new();
+    for Pair { key, line, .. } in &converted.pairs {
+        tree::check_key_length(*line, key)?;
+        if let Some(first) = seen.insert(key, line) {
+            return Err(format!("line {line}: {} is given twice, also in line {first}", String::from_utf8_lossy(key)));
+        }
     }
+    Ok(converted)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::render;
     use crate::env::{Clock as _, SystemClock};
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
     use std::time::Duration;
 
-    fn converted(text: &str, form: Form) -> Vec<(String, String)> {
+    pub(super) fn converted(text: &str, form: Form) -> Vec<(String, String)> {
         let text_of = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         let pairs = convert(text, form, "/").unwrap().pairs;
         pairs.into_iter().map(|pair| (text_of(pair.key), text_of(pair.value))).collect()
     }
 
-    fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
+    pub(super) fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
         all.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
@@ -204,19 +222,6 @@ mod tests {
         ] {
             assert_eq!(by_name(Path::new(name)), form, "{name}");
         }
-        for (head, form) in [
-            ("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\"", Form::Ndjson),
-            ("\u{feff}{\"value\":\"\",\"key_base64\":\"/w==\"}", Form::Ndjson),
-            ("{\"key\":\"a\",\"value\":\"very long", Form::Ndjson),
-            ("{\"header\":{\"cluster_id\":1},\"kvs\":[{\"key\":\"YQ==\"", Form::Etcdctl),
-            ("{\n  \"key\": {\"a\": 1}\n}", Form::Json),
-            ("{\"db\":{\"host\":1}}", Form::Json),
-            ("[\n\t{\n\t\t\"key\": \"a\"", Form::Consul),
-            ("hello", Form::Ndjson),
-            ("", Form::Ndjson),
-        ] {
-            assert_eq!(by_content(head), form, "{head}");
-        }
     }
 
     #[test]
@@ -244,15 +249,94 @@ mod tests {
     #[test]
     fn what_comes_to_one_key_is_refused() {
         let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, "/").unwrap_err();
-        assert_eq!(refusal, "a/b is given twice");
+        assert_eq!(refusal, "line 1: a/b is given twice, also in line 1");
         assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, ".").is_ok());
     }
 
     #[test]
     fn a_line_says_all_that_is_known() {
-        let mut pair = Pair::new("a", &b"\xff"[..]);
-        assert_eq!(pair.line(), "{\"key\":\"a\",\"value_base64\":\"/w==\"}\n");
-        pair = Pair { is_json: true, ..Pair::new("a", "[1]") };
-        assert_eq!(pair.line(), "{\"content_type\":\"application/json\",\"key\":\"a\",\"value\":\"[1]\"}\n");
+        let mut pair = Pair::new(1, "a", &b"\xff"[..]);
+        assert_eq!(pair.to_ndjson(), "{\"key\":\"a\",\"value_base64\":\"/w==\"}\n");
+        pair = Pair::new(1, "a", "[1]").with("content_type", Some("application/json"));
+        assert_eq!(pair.to_ndjson(), "{\"content_type\":\"application/json\",\"key\":\"a\",\"value\":\"[1]\"}\n");
+    }
+
+    #[test]
+    fn what_cannot_be_stored_is_reported_with_its_line() {
+        let padding = "\n".repeat(300);
+        for (form, text, note) in [
+            (Form::Json, "{\n\"a\": null}", "null"),
+            (Form::Yaml, "a: 1\nb: !vault x", "tag"),
+            (Form::Yaml, "a: 1\nb: !Join [x]", "tag"),
+            (Form::Env, "A='${X}'\nB=${A}", "variables"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"flags\":7,\"value\":\"\"}]", "flags"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"namespace\":\"b\",\"value\":\"\"}]", "namespace"),
+            (Form::Etcdctl, "{\"kvs\":[\n{\"key\":\"YQ==\",\"lease\":5}]}", "lease"),
+            (Form::Entries, "{\"items\":[],\n\"more\":true}", "incomplete"),
+            (Form::Entries, "{\"items\":[],\n\"prefixes\":[\"a/\"]}", "incomplete"),
+        ] {
+            let notes: Vec<String> = convert(&(padding.clone() + text), form, "/").unwrap().notes().collect();
+            assert!(
+                matches!(&notes[..], [only] if only.starts_with("line 302: ") && only.contains(note)),
+                "{text}: {notes:?}"
+            );
+        }
+        for (form, text) in [
+            (Form::Json, "{\"a\": {\"b\": 1,\n\"b\": 2}}"),
+            (Form::Json, "{\"a\": {\n\"b\": \"\\ud800\"}}"),
+            (Form::Json, &format!("{{\n\"{}\": {{\"b\": 1}}}}", "k".repeat(5000))),
+            (Form::Yaml, "a: 1\nb: [!!binary /w==]"),
+            (Form::Toml, "a.b = 1\n'a/b' = 2"),
+            (Form::Env, "A=1\n=2"),
+            (Form::Env, "A=1\nA=2"),
+            (Form::Properties, "a=1\nb=\\ud800"),
+            (Form::Properties, "a=1\nb=\\u+123"),
+            (Form::Consul, "[\n{\"key\":\"a\",\"value\":\"*\"}]"),
+            (Form::Entries, "[\n{\"key\":\"a\",\"size\":5}]"),
+            (Form::Entries, "[\n{\"key\":\"a\",\"value\":\"\",\"ttl\":5}]"),
+        ] {
+            let refusal = convert(&(padding.clone() + text), form, "/").unwrap_err();
+            assert!(refusal.starts_with("line 302: "), "{text}: {refusal}");
+        }
+    }
+
+    /// Text that is rich in the characters and words that these formats give a meaning to.
+    const TEXT: &str =
+        "([ \t\r\n\x0c'\"\\\\#!$=:/~\u{85}\u{a0}\u{2028}\u{feff}]|\r\n|<<|---|null|[a-c0-9]|[^\\x00]){0,6}";
+
+    fn any_bytes() -> impl Strategy<Value = Vec<u8>> {
+        prop_oneof![8 => TEXT.prop_map(String::into_bytes), 2 => vec(any::<u8>(), 0..6), 1 => Just(vec![b'k'; 1100])]
+    }
+
+    fn assert_round_trip(form: Form, entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Vec<u8>>)>) {
+        let entries: Vec<render::Pair> = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        let printed = match form {
+            Form::Env => render::env(&entries, b""),
+            Form::Properties => render::properties(&entries, b""),
+            _ => render::yaml(&entries, b""),
+        };
+        let text = text_of(printed.unwrap().into_bytes(), Some(form)).unwrap();
+        let converted = convert(&text, form, "/").unwrap();
+        assert_eq!(converted.notes().next(), None);
+        let back: Vec<_> = converted.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();
+        assert_eq!(back, entries, "{text:?}");
+    }
+
+    // The JSON formats are written by members, so `tests/it/cli/round_trips.rs` covers them.
+    proptest! {
+        #[test]
+        fn printed_yaml_comes_back(entries in btree_map(any_bytes(), any_bytes(), 0..8)) {
+            assert_round_trip(Form::Yaml, entries);
+        }
+
+        #[test]
+        fn printed_env_comes_back(entries in btree_map("[A-Z_][A-Z0-9_]{0,5}", TEXT, 0..8)) {
+            assert_round_trip(Form::Env, entries);
+        }
+
+        #[test]
+        fn printed_properties_come_back(entries in btree_map(TEXT.prop_map(|key| key.replace('.', "/")), TEXT, 0..8)) {
+            assert_round_trip(Form::Properties, entries);
+        }
     }
 }

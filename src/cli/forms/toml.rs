@@ -1,34 +1,36 @@
 //! TOML, as it was written: numbers keep their digits.
 
-use super::tree::{Tree, is_literal};
+use super::source::Source;
+use super::tree::{Member, Tree, is_literal};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn tree(text: &str) -> Result<Tree, String> {
     let table = DeTable::parse(text).map_err(|error| error.to_string().trim_end().to_owned())?;
-    Ok(members(table.get_ref()))
+    Ok(members(&Source::new(text), table.get_ref()))
 }
 
-fn members(table: &DeTable<'_>) -> Tree {
+fn members(source: &Source<'_>, table: &DeTable<'_>) -> Tree {
     let member = |(name, value): (&toml::Spanned<toml::de::DeString<'_>>, &toml::Spanned<DeValue<'_>>)| {
-        (name.get_ref().as_bytes().to_vec(), grown(value.get_ref()))
+        let line = source.line_at(name.span().start);
+        Member { name: name.get_ref().as_bytes().to_vec(), line, value: grown(source, value.get_ref()) }
     };
     Tree::Map(table.iter().map(member).collect())
 }
 
-fn grown(value: &DeValue<'_>) -> Tree {
+fn grown(source: &Source<'_>, value: &DeValue<'_>) -> Tree {
     match value {
         DeValue::String(text) => Tree::text(text),
         DeValue::Integer(number) if number.radix() == 10 => literal(number.as_str()),
         // Hexadecimal and the like: what it comes to.
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
             Ok(number) => Tree::Literal(number.to_string()),
-            Err(_) => Tree::text(number.as_str()),
+            Err(_) => Tree::text(&number.to_string()),
         },
         DeValue::Float(number) => literal(number.as_str()),
         DeValue::Boolean(flag) => Tree::Literal(flag.to_string()),
         DeValue::Datetime(time) => Tree::text(&time.to_string()),
-        DeValue::Array(items) => Tree::List(items.iter().map(|item| grown(item.get_ref())).collect()),
-        DeValue::Table(table) => members(table),
+        DeValue::Array(items) => Tree::List(items.iter().map(|item| grown(source, item.get_ref())).collect()),
+        DeValue::Table(table) => members(source, table),
     }
 }
 
@@ -44,7 +46,7 @@ mod tests {
     #[test]
     fn every_kind_of_value() {
         let text = "a = 0x1F\nb = inf\nc = 1979-05-27T07:32:00Z\nd = 1_000\n[[e]]\nx = 1\n[[e]]\nx = 2\n";
-        let pairs = tree(text).unwrap().flattened("/").unwrap();
+        let pairs = tree(text).unwrap().flattened("/").unwrap().pairs;
         let found: Vec<(&[u8], &[u8])> = pairs.iter().map(|pair| (&pair.key[..], &pair.value[..])).collect();
         let expected: [(&[u8], &[u8]); 5] = [
             (b"a", b"31"),

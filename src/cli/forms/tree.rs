@@ -1,10 +1,11 @@
 //! Names and values within each other, whichever form they were written in.
 
-use super::Pair;
+use super::{Converted, Pair, WHOLE_BYTES_MAX};
+use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 
 /// How deep things may be within each other.
-pub(super) const DEPTH_MAX: usize = 128;
+const DEPTH_MAX: usize = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Tree {
@@ -12,7 +13,14 @@ pub(super) enum Tree {
     /// A number, `true`, `false` or `null`, as it was written.
     Literal(String),
     List(Vec<Tree>),
-    Map(Vec<(Vec<u8>, Tree)>),
+    Map(Vec<Member>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Member {
+    pub(super) name: Vec<u8>,
+    pub(super) line: usize,
+    pub(super) value: Tree,
 }
 
 impl Tree {
@@ -21,44 +29,102 @@ impl Tree {
     }
 
     /// A key for each value, by the names above it.
-    pub(super) fn flattened(self, separator: &str) -> Result<Vec<Pair>, String> {
+    pub(super) fn flattened(self, separator: &str) -> Result<Converted, String> {
         let Self::Map(members) = self else {
             return Err("there must be names at the top, each with a value".to_owned());
         };
-        let mut pairs = Vec::new();
-        for (name, tree) in members {
-            tree.gather(name, separator, &mut pairs);
-        }
-        Ok(pairs)
+        let mut flattener = Flattener { separator, converted: Converted::default(), key_bytes: 0 };
+        flattener.add_members(b"", members)?;
+        Ok(flattener.converted)
     }
 
-    fn gather(self, key: Vec<u8>, separator: &str, pairs: &mut Vec<Pair>) {
+    /// Returns `None` if the tree holds bytes that are not UTF-8.
+    fn write_json(&self, json: &mut String) -> Option<()> {
+        let quoted = |text: &[u8]| Some(Value::from(std::str::from_utf8(text).ok()?).to_string());
         match self {
-            Self::Text(value) => pairs.push(Pair::new(key, value)),
-            Self::Literal(null) if null == "null" => pairs.push(Pair::new(key, "")),
-            Self::Literal(text) => pairs.push(Pair::new(key, text)),
-            Self::Map(members) if !members.is_empty() => {
-                for (name, tree) in members {
-                    tree.gather([&key, separator.as_bytes(), &name].concat(), separator, pairs);
+            Self::Text(text) => json.push_str(&quoted(text)?),
+            Self::Literal(text) => json.push_str(text),
+            Self::List(items) => {
+                json.push('[');
+                for (at, item) in items.iter().enumerate() {
+                    json.extend((at > 0).then_some(','));
+                    item.write_json(json)?;
                 }
+                json.push(']');
             }
-            // A list has no names, and an empty map no members: they stay what they are.
-            whole => pairs.push(Pair { is_json: true, ..Pair::new(key, whole.json()) }),
-        }
-    }
-
-    fn json(&self) -> String {
-        let quoted = |text: &[u8]| Value::from(String::from_utf8_lossy(text)).to_string();
-        match self {
-            Self::Text(text) => quoted(text),
-            Self::Literal(text) => text.clone(),
-            Self::List(items) => format!("[{}]", items.iter().map(Self::json).collect::<Vec<_>>().join(",")),
             Self::Map(members) => {
-                let member = |(name, value): &(Vec<u8>, Self)| format!("{}:{}", quoted(name), value.json());
-                format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
+                json.push('{');
+                for (at, member) in members.iter().enumerate() {
+                    json.extend((at > 0).then_some(','));
+                    json.extend([&quoted(&member.name)?, ":"]);
+                    member.value.write_json(json)?;
+                }
+                json.push('}');
             }
         }
+        Some(())
     }
+}
+
+struct Flattener<'a> {
+    separator: &'a str,
+    converted: Converted,
+    /// Each key repeats the names above it, so the keys can be far larger than the file.
+    key_bytes: u64,
+}
+
+impl Flattener<'_> {
+    fn add_members(&mut self, prefix: &[u8], members: Vec<Member>) -> Result<(), String> {
+        for Member { name, line, value } in members {
+            let key = [prefix, &name].concat();
+            check_key_length(line, &key)?;
+            self.key_bytes += key.len() as u64;
+            if self.key_bytes > WHOLE_BYTES_MAX {
+                return Err(format!(
+                    "line {line}: the keys pass the limit of {} MiB; split the file",
+                    WHOLE_BYTES_MAX >> 20
+                ));
+            }
+            let pair = match value {
+                Tree::Text(value) => Pair::new(line, key, value),
+                Tree::Literal(null) if null == "null" => {
+                    self.converted.note(line, "null is stored as an empty value");
+                    Pair::new(line, key, "")
+                }
+                Tree::Literal(text) => Pair::new(line, key, text),
+                Tree::Map(members) if !members.is_empty() => {
+                    self.add_members(&[&key, self.separator.as_bytes()].concat(), members)?;
+                    continue;
+                }
+                // A list has no names, and an empty map no members: they stay what they are.
+                whole => {
+                    let mut json = String::new();
+                    let refusal = || format!("line {line}: a list is stored as JSON, which cannot hold binary data");
+                    whole.write_json(&mut json).ok_or_else(refusal)?;
+                    Pair::new(line, key, json).with("content_type", Some("application/json"))
+                }
+            };
+            self.converted.pairs.push(pair);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn check_key_length(line: usize, key: &[u8]) -> Result<(), String> {
+    if key.len() > KEY_BYTES_MAX {
+        return Err(format!(
+            "line {line}: the key is {} bytes long, the limit is {KEY_BYTES_MAX}; shorten it",
+            key.len()
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn check_depth(line: usize, depth: usize) -> Result<(), String> {
+    if depth > DEPTH_MAX {
+        return Err(format!("line {line}: the nesting passes the limit of {DEPTH_MAX} levels; flatten it"));
+    }
+    Ok(())
 }
 
 /// Whether JSON has this word, too, and means the same by it.

@@ -1,16 +1,29 @@
 //! YAML, as it was written: `1.10` stays that, and `no` is a text.
 
-use super::tree::{DEPTH_MAX, Tree, is_literal};
+use super::Converted;
+use super::tree::{Member, Tree, check_depth, is_literal};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Aliases can make a huge tree of a short text.
-const NODES_MAX: usize = 1 << 20;
+/// What anchors and aliases may copy in total. They can make a huge tree of a short text.
+const COPIED_BYTES_MAX: usize = 32 << 20;
+/// What a copied node counts for beside its text.
+const NODE_BYTES: usize = 32;
+const KNOWN_TAGS: [&str; 10] = ["str", "binary", "int", "float", "bool", "null", "timestamp", "seq", "map", "merge"];
 
-pub(super) fn tree(text: &str) -> Result<Tree, String> {
-    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), nodes: 0, line: 1 };
+pub(super) fn convert(text: &str, separator: &str) -> Result<Converted, String> {
+    let parser = Parser::new_from_str(text);
+    let mut reader = Reader { parser, anchors: BTreeMap::new(), copied_bytes: 0, line: 1, unknown_tags: Vec::new() };
+    let mut converted = read_document(&mut reader)?.flattened(separator)?;
+    for line in reader.unknown_tags {
+        converted.note(line, "the tag is left out, and the value is stored as it is written");
+    }
+    Ok(converted)
+}
+
+fn read_document(reader: &mut Reader<'_>) -> Result<Tree, String> {
     let mut found = None;
     loop {
         match reader.next()? {
@@ -30,8 +43,10 @@ pub(super) fn tree(text: &str) -> Result<Tree, String> {
 struct Reader<'t> {
     parser: Parser<'t, granit_parser::StrInput<'t>>,
     anchors: BTreeMap<usize, Tree>,
-    nodes: usize,
+    copied_bytes: usize,
     line: usize,
+    /// The lines that have a tag such as `!vault`.
+    unknown_tags: Vec<usize>,
 }
 
 impl<'t> Reader<'t> {
@@ -47,16 +62,20 @@ impl<'t> Reader<'t> {
     }
 
     fn node(&mut self, event: Event<'t>, depth: usize) -> Result<Tree, String> {
-        self.nodes += 1;
-        if depth > DEPTH_MAX || self.nodes > NODES_MAX {
-            return self.wrong("there is too much within each other");
+        check_depth(self.line, depth)?;
+        if let Event::Scalar(.., Some(tag)) | Event::SequenceStart(.., Some(tag)) | Event::MappingStart(.., Some(tag)) =
+            &event
+            && !KNOWN_TAGS.contains(&tag.suffix())
+        {
+            self.unknown_tags.push(self.line);
         }
         let (anchor, tree) = match event {
             Event::Alias(id) => {
-                let tree = self.anchors.get(&id).cloned();
-                let Some(tree) = tree else { return self.wrong("an alias stands within what it names") };
-                self.nodes += size(&tree);
-                return Ok(tree);
+                let Some(tree) = self.anchors.get(&id) else {
+                    return self.wrong("an alias stands within what it names");
+                };
+                self.count_copy(self.measure(tree, depth)?)?;
+                return Ok(self.anchors[&id].clone());
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let tag = tag.as_ref().map(|tag| tag.suffix().to_owned());
@@ -75,16 +94,43 @@ impl<'t> Reader<'t> {
             _ => return self.wrong("a value is missing"),
         };
         if anchor != 0 {
+            self.count_copy(self.measure(&tree, depth)?)?;
             self.anchors.insert(anchor, tree.clone());
         }
         Ok(tree)
     }
 
+    /// The size of a copy of `tree`, which must fit below `depth`.
+    fn measure(&self, tree: &Tree, depth: usize) -> Result<usize, String> {
+        check_depth(self.line, depth)?;
+        let measure_member = |member: &Member| Ok(member.name.len() + self.measure(&member.value, depth + 1)?);
+        let bytes = match tree {
+            Tree::Text(text) => Ok(text.len()),
+            Tree::Literal(text) => Ok(text.len()),
+            Tree::List(items) => items.iter().map(|item| self.measure(item, depth + 1)).sum(),
+            Tree::Map(members) => members.iter().map(measure_member).sum(),
+        };
+        bytes.map(|bytes| NODE_BYTES + bytes)
+    }
+
+    fn count_copy(&mut self, bytes: usize) -> Result<(), String> {
+        self.copied_bytes += bytes;
+        if self.copied_bytes <= COPIED_BYTES_MAX {
+            return Ok(());
+        }
+        let (bytes, limit) = (self.copied_bytes, COPIED_BYTES_MAX >> 20);
+        self.wrong(&format!("anchors and aliases expand to {bytes} bytes by here, the limit is {limit} MiB; use fewer aliases or split the file"))
+    }
+
     fn map(&mut self, depth: usize) -> Result<Tree, String> {
         let (mut members, mut merged, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
         loop {
-            let name = match self.next()? {
+            let (event, line) = (self.next()?, self.line);
+            let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<");
+            let name = match event {
                 Event::MappingEnd => break,
+                // A name such as `NULL` keeps its spelling.
+                Event::Scalar(text, _, 0, None) => Tree::text(&text),
                 name => self.node(name, depth + 1)?,
             };
             let name = match name {
@@ -94,12 +140,12 @@ impl<'t> Reader<'t> {
             };
             let value = self.next()?;
             let value = self.node(value, depth + 1)?;
-            if name == b"<<" {
+            if is_merge {
                 merged.push(value);
             } else if !names.insert(name.clone()) {
                 return self.wrong(&format!("{} is given twice", String::from_utf8_lossy(&name)));
             } else {
-                members.push((name, value));
+                members.push(Member { name, line, value });
             }
         }
         // What stands here itself counts before what is merged in, and the first of those before the others.
@@ -107,7 +153,7 @@ impl<'t> Reader<'t> {
             let sources = if let Tree::List(sources) = source { sources } else { vec![source] };
             for source in sources {
                 let Tree::Map(others) = source else { return self.wrong("`<<` takes a map") };
-                members.extend(others.into_iter().filter(|(name, _)| names.insert(name.clone())));
+                members.extend(others.into_iter().filter(|member| names.insert(member.name.clone())));
             }
         }
         Ok(Tree::Map(members))
@@ -130,21 +176,13 @@ impl<'t> Reader<'t> {
     }
 }
 
-fn size(tree: &Tree) -> usize {
-    match tree {
-        Tree::Text(_) | Tree::Literal(_) => 1,
-        Tree::List(items) => 1 + items.iter().map(size).sum::<usize>(),
-        Tree::Map(members) => 1 + members.iter().map(|(_, value)| size(value)).sum::<usize>(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn flat(text: &str) -> Result<Vec<(String, String)>, String> {
         let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let pairs = tree(text)?.flattened("/")?;
+        let pairs = convert(text, "/")?.pairs;
         Ok(pairs.iter().map(|pair| (lossy(&pair.key), lossy(&pair.value))).collect())
     }
 
@@ -173,8 +211,13 @@ mod tests {
         assert!(found.contains(&("copy/x".to_owned(), "1".to_owned())));
         let level = |at: usize| format!("l{at}: &l{at} [{}]\n", vec![format!("*l{}", at - 1); 10].join(","));
         let bomb: String = std::iter::once("l0: &l0 [x]\n".to_owned()).chain((1..10).map(level)).collect();
-        assert!(flat(&bomb).unwrap_err().contains("too much"));
-        assert!(tree(&("[".repeat(500) + &"]".repeat(500))).is_err());
+        assert!(flat(&bomb).unwrap_err().contains("the limit is 32 MiB"));
+        let long_text = format!("a: &a {}\nb:\n{}", "x".repeat(100_000), "- *a\n".repeat(10_000));
+        assert!(flat(&long_text).unwrap_err().contains("the limit is 32 MiB"));
+        let (open, close) = ("[".repeat(100), "]".repeat(100));
+        assert!(flat(&format!("a: &a {open}{close}\nb: {open}*a{close}")).unwrap_err().contains("128 levels"));
+        assert_eq!(flat("'<<': a\nNULL: b").unwrap(), super::super::tests::pairs(&[("<<", "a"), ("NULL", "b")]));
+        assert!(flat(&("[".repeat(500) + &"]".repeat(500))).is_err());
     }
 
     #[test]

@@ -4,21 +4,27 @@
 //! gone, and reads that from a socket whose other end only this process has: so it acts in time if this one stands
 //! still, and hears of its end even after SIGKILL. The command notices nothing: it has the terminal, the process group
 //! and the files that it would have without.
+//!
+//! Invariant: an interrupted command counts as ended only when its whole process tree has. A command is interrupted if
+//! a signal killed it, or if a signal reached the wrapper or the guard while it ran.
 
 mod process;
+mod protocol;
 mod tree;
 
 use super::exit::{CliError, WRAPPER_FAILED, code_of};
 use super::signals::{Signals, typed};
+use protocol::{Channel, Order, Report};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
-use rustix::process::{Pid, Signal, getpgrp, kill_process};
+use rustix::process::{Signal, getpgrp};
 use std::ffi::OsString;
-use std::io::{IoSlice, Read as _, Write as _};
+use std::io::IoSlice;
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
@@ -28,8 +34,10 @@ pub(super) use process::{arguments, run};
 const NAME: &str = "command-guard";
 /// Its first argument: no command that people could type.
 const MARK: &str = "__guard";
-/// A guard's last word if it stopped the command. Another is why there was none, and none that it ended by itself.
-const STOPPED: &str = "stopped";
+/// The process group id that asks for a new group.
+const NEW_GROUP: i32 = 0;
+/// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
+const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
 
 /// For a command that depends on nothing but this process. A hundred years, which still is a number of milliseconds.
 pub(super) const WITHOUT_END: Duration = Duration::from_secs(100 * 31_557_600);
@@ -38,14 +46,17 @@ pub(super) const WITHOUT_END: Duration = Duration::from_secs(100 * 31_557_600);
 #[derive(Debug)]
 pub(super) struct Guarded {
     guard: Child,
-    socket: UnixStream,
+    channel: Channel,
+    /// Kept here so that `ended` is cancel safe.
+    last_report: Option<Report>,
+    /// Signals since the start, if the command shares our process group. Those sent to the group bypass the guard.
+    signals: Option<Signals>,
 }
 
 /// How a command came to its end.
 #[derive(Debug)]
 pub(super) enum End {
-    /// With this exit code, as shells tell it.
-    Itself(u8),
+    Itself(ExitStatus),
     /// By its guard, when its time was over.
     Stopped,
     /// Its guard was killed: it may still run.
@@ -53,11 +64,15 @@ pub(super) enum End {
 }
 
 impl End {
-    /// Of a wrapper whose command was not to be stopped.
+    /// The wrapper's result, for a command that was not meant to be stopped.
     pub(super) fn outcome(self) -> Result<(), CliError> {
+        let status = self.status()?;
+        if status.success() { Ok(()) } else { Err(CliError::Told(code_of(status))) }
+    }
+
+    pub(super) fn status(self) -> Result<ExitStatus, CliError> {
         let message = match self {
-            Self::Itself(0) => return Ok(()),
-            Self::Itself(code) => return Err(CliError::Told(code)),
+            Self::Itself(status) => return Ok(status),
             Self::Stopped => "the command was stopped by its guard",
             Self::Unguarded => "the command's guard was killed: it may run on",
         };
@@ -84,36 +99,64 @@ impl Guarded {
         grace: Duration,
         gone_by: Duration,
     ) -> std::io::Result<Self> {
+        let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
+        let mut guard = guard_command(words, getpgrp().as_raw_pid(), grace)?;
+        guard.envs(environment.iter().map(|(name, value)| (*name, value)));
+        Ok(Self { signals, ..Self::spawn(guard, std::io::stdin().as_fd(), gone_by)? })
+    }
+
+    /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
+    /// A variable without a value is removed from the environment.
+    pub(super) async fn start_in_new_group(
+        words: &[OsString],
+        environment: impl Iterator<Item = (&str, Option<OsString>)>,
+        stdin: OwnedFd,
+        grace: Duration,
+    ) -> Result<Self, CliError> {
+        let failed = |error| CliError::io("start the command", &error);
+        let mut guard = guard_command(words, NEW_GROUP, grace).map_err(failed)?;
+        for (name, value) in environment {
+            match value {
+                Some(value) => guard.env(name, value),
+                None => guard.env_remove(name),
+            };
+        }
+        let mut command = Self::spawn(guard, stdin.as_fd(), WITHOUT_END).map_err(failed)?;
+        command.last_report = command.channel.receive().await;
+        if let Some(Report::NotStarted { .. }) = command.last_report {
+            command.ended().await?;
+        }
+        Ok(command)
+    }
+
+    fn spawn(mut guard: Command, stdin: BorrowedFd<'_>, gone_by: Duration) -> std::io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        let mut command = Command::new(own_program()?);
-        command.arg0(NAME).arg(MARK).arg(getpgrp().to_string()).arg(grace.as_millis().to_string()).args(words);
-        command.envs(environment.iter().map(|(name, value)| (*name, value)));
         // A group of its own: neither what is typed at the terminal nor what is sent to the command's group reaches it.
-        let guard = command.process_group(0).stdin(OwnedFd::from(theirs)).spawn()?;
+        let guard = guard.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
         // Its standard input is the socket, so the command's comes by that.
-        let stdin = std::io::stdin();
-        let fds = [stdin.as_fd()];
+        let fds = [stdin];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut beside = SendAncillaryBuffer::new(&mut space);
         beside.push(SendAncillaryMessage::ScmRights(&fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
-        let started = Self { guard, socket };
+        let started = Self { guard, channel: Channel::new(socket)?, last_report: None, signals: None };
         started.must_be_gone_by(gone_by);
         Ok(started)
     }
 
     /// In `host_time`. The guard stops it by the last time that it was told.
     pub(super) fn must_be_gone_by(&self, at: Duration) {
-        // A guard that has ended needs no telling.
-        writeln!(&self.socket, "{}", at.as_millis()).ok();
+        self.channel.send(&Order::GoneBy(at));
     }
 
     /// The guard passes it on.
     pub(super) fn signal(&self, signal: Signal) {
-        if let Some(guard) = self.guard.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
-            // It may have ended just now.
-            kill_process(guard, signal).ok();
-        }
+        self.channel.send(&Order::Signal(signal.as_raw()));
+    }
+
+    /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
+    pub(super) fn stop(&self, signal: Signal) {
+        self.channel.send(&Order::Stop(signal.as_raw()));
     }
 
     /// Its end; until then it gets the signals that come. May be dropped and called again until it has answered.
@@ -130,20 +173,37 @@ impl Guarded {
 
     /// May be dropped and called again until it has answered.
     pub(super) async fn ended(&mut self) -> Result<End, CliError> {
-        let status = self.guard.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
-        if status.signal() == Some(Signal::KILL.as_raw()) {
-            return Ok(End::Unguarded);
+        loop {
+            if let Some(Report::LeftProcesses) = self.last_report {
+                let order =
+                    if self.was_interrupted().await { Order::Stop(Signal::TERM.as_raw()) } else { Order::Detach };
+                self.channel.send(&order);
+                self.last_report = None;
+            }
+            let Some(report) = self.channel.receive().await else { break };
+            self.last_report = Some(report);
         }
-        let mut said = Vec::new();
-        // An error means that it did not read all that it was told.
-        self.socket.read_to_end(&mut said).ok();
-        let code = code_of(status);
-        match String::from_utf8_lossy(&said).into_owned() {
-            nothing if nothing.is_empty() => Ok(End::Itself(code)),
-            stopped if stopped == STOPPED => Ok(End::Stopped),
-            message => Err(CliError::Failed { message, hint: None, code }),
+        let status = self.guard.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
+        match self.last_report.take() {
+            Some(Report::Exited(status)) => Ok(End::Itself(ExitStatus::from_raw(status))),
+            Some(Report::Stopped) => Ok(End::Stopped),
+            Some(Report::NotStarted { message, code }) => Err(CliError::Failed { message, hint: None, code }),
+            // A guard dies of other signals only before it starts the command.
+            None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(End::Itself(status)),
+            None | Some(Report::Started | Report::LeftProcesses) => Ok(End::Unguarded),
         }
     }
+
+    async fn was_interrupted(&mut self) -> bool {
+        let Some(signals) = &mut self.signals else { return false };
+        tokio::time::timeout(SIGNAL_DELIVERY, signals.next()).await.is_ok()
+    }
+}
+
+fn guard_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
+    let mut command = Command::new(own_program()?);
+    command.arg0(NAME).arg(MARK).arg(group.to_string()).arg(grace.as_millis().to_string()).args(words);
+    Ok(command)
 }
 
 /// The program that runs, even if another has been put in its place since.

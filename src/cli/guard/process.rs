@@ -4,16 +4,17 @@
 //! It is no command that people call: its first argument makes a guard of the program before arguments are parsed, so
 //! that neither help nor completions know of it.
 
-use super::{MARK, NAME, STOPPED, tree};
-use crate::cli::exit::{CliError, USAGE, WRAPPER_FAILED, code_of};
+use super::protocol::{Channel, Order, Report};
+use super::{MARK, NAME, NEW_GROUP, tree};
+use crate::cli::exit::{CliError, USAGE};
 use crate::cli::session::note;
 use crate::cli::signals::Signals;
 use crate::env::host_time;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, WaitOptions, getpid, kill_process, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, wait};
 use std::ffi::OsString;
-use std::io::{ErrorKind, IoSliceMut, Write as _};
+use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -21,7 +22,6 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::str::FromStr;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// What the program was started with, if that was to be a guard.
@@ -33,7 +33,7 @@ pub(in crate::cli) fn arguments() -> Option<Vec<OsString>> {
 pub(in crate::cli) fn run(arguments: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.and_then(|runtime| runtime.block_on(guard(arguments))) {
-        Ok(code) => ExitCode::from(code),
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             note(&format!("error: {MARK} is for tenure itself: {error}"));
             ExitCode::from(USAGE)
@@ -41,7 +41,7 @@ pub(in crate::cli) fn run(arguments: &[OsString]) -> ExitCode {
     }
 }
 
-async fn guard(arguments: &[OsString]) -> std::io::Result<u8> {
+async fn guard(arguments: &[OsString]) -> std::io::Result<()> {
     let (Some(group), Some(grace_ms), Some(program)) = (number(arguments, 0), number(arguments, 1), arguments.get(2))
     else {
         return Err(ErrorKind::InvalidInput.into());
@@ -59,27 +59,26 @@ async fn guard(arguments: &[OsString]) -> std::io::Result<u8> {
     // From here on only SIGKILL ends it before the command has ended.
     let signals = Signals::listen().map_err(std::io::Error::other)?;
     let children = signal(SignalKind::child())?;
-    socket.set_nonblocking(true)?;
-    let mut times = BufReader::new(tokio::net::UnixStream::from_std(socket.try_clone()?)?).lines();
-    let gone_by = next(&mut times).await.filter(|gone_by| host_time() + grace < *gone_by);
+    let mut channel = Channel::new(socket)?;
     let mut command = Command::new(program);
     command.args(&arguments[3..]).stdin(stdin).process_group(group);
-    let ended = match gone_by.map(|gone_by| (gone_by, command.spawn())) {
-        None => Ok(None),
-        Some((_, Err(error))) => Err(CliError::not_started(program, &error)),
-        Some((gone_by, Ok(child))) => {
-            let guard = Guard { command: Pid::from_child(&child), grace, times, signals, children };
-            Ok(guard.watch_over(gone_by).await)
-        }
+    let report = match channel.receive().await {
+        Some(Order::GoneBy(gone_by)) if host_time() + grace < gone_by => match command.spawn() {
+            Ok(child) => {
+                channel.send(&Report::Started);
+                let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
+                let guard = Guard { command, leads_group, grace, signals, children, status: None };
+                guard.watch_over(&mut channel, gone_by).await
+            }
+            Err(error) => {
+                let error = CliError::not_started(program, &error);
+                Report::NotStarted { message: error.to_string(), code: error.exit_code() }
+            }
+        },
+        _ => Report::Stopped,
     };
-    let (last_word, code) = match ended {
-        Ok(Some(status)) => (String::new(), code_of(status)),
-        Ok(None) => (STOPPED.to_owned(), WRAPPER_FAILED),
-        Err(error) => (error.to_string(), error.exit_code()),
-    };
-    // Perhaps to nobody.
-    (&socket).write_all(last_word.as_bytes()).ok();
-    Ok(code)
+    channel.send(&report);
+    Ok(())
 }
 
 fn number<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
@@ -100,54 +99,87 @@ fn receive(socket: &UnixStream) -> std::io::Result<OwnedFd> {
     Ok(stdin)
 }
 
-/// By when the command must be gone, in `host_time`; `None` if nobody is left to tell.
-async fn next(times: &mut Times) -> Option<Duration> {
-    let line = times.next_line().await.ok()??;
-    line.parse().ok().map(Duration::from_millis)
-}
-
-type Times = Lines<BufReader<tokio::net::UnixStream>>;
-
 struct Guard {
     command: Pid,
+    leads_group: bool,
     grace: Duration,
-    times: Times,
     signals: Signals,
     children: tokio::signal::unix::Signal,
+    /// Set once the command has been reaped.
+    status: Option<ExitStatus>,
 }
 
 impl Guard {
-    /// Until the command has ended; `None` if it was stopped. What it leaves running when it ends by itself runs on.
-    async fn watch_over(mut self, mut gone_by: Duration) -> Option<ExitStatus> {
-        let alone = loop {
+    /// Returns when the whole process tree has ended. The exception is a command that exits without an interruption:
+    /// a daemon that it started runs on.
+    async fn watch_over(mut self, channel: &mut Channel, mut gone_by: Duration) -> Report {
+        let (mut is_interrupted, mut is_wrapper_gone) = (false, false);
+        let stop_with = loop {
+            if self.status.is_some_and(|status| is_interrupted || status.signal().is_some()) {
+                break Signal::TERM;
+            }
             let left = gone_by.saturating_sub(self.grace).saturating_sub(host_time());
             tokio::select! {
                 biased;
-                _ = self.children.recv() => if let Some(status) = reap(self.command) {
-                    return Some(status);
-                },
                 signal = self.signals.next() => {
-                    // It may have ended, but until it is reaped nobody else has its number.
-                    kill_process(self.command, signal).ok();
+                    is_interrupted = true;
+                    self.forward(signal);
                 }
-                told = next(&mut self.times) => match told {
-                    Some(at) => gone_by = at,
-                    None => break true,
+                _ = self.children.recv(), if self.status.is_none() => {
+                    if !self.reap_children() {
+                        return self.report();
+                    }
+                    if self.status.is_some() {
+                        channel.send(&Report::LeftProcesses);
+                    }
+                }
+                order = channel.receive() => match order {
+                    Some(Order::GoneBy(at)) => gone_by = at,
+                    Some(Order::Signal(signal)) => self.forward(to_signal(signal)),
+                    Some(Order::Stop(signal)) => break to_signal(signal),
+                    Some(Order::Detach) => return self.report(),
+                    None => {
+                        is_wrapper_gone = true;
+                        break Signal::TERM;
+                    }
                 },
-                () = tokio::time::sleep(left) => break false,
+                () = tokio::time::sleep(left) => break Signal::TERM,
             }
         };
-        tree::stop(self.command, gone_by.min(host_time() + self.grace)).await;
-        if alone {
+        tree::stop(|signal| self.forward(signal), stop_with, gone_by.min(host_time() + self.grace)).await;
+        if is_wrapper_gone {
             note("tenure was killed: the command that it ran was stopped");
         }
-        None
+        self.report()
+    }
+
+    fn forward(&self, signal: Signal) {
+        // Once the command is reaped, its id may belong to another process.
+        if self.status.is_none() {
+            let kill = if self.leads_group { kill_process_group } else { kill_process };
+            kill(self.command, signal).ok();
+        }
+    }
+
+    /// Reaps the children that have ended, adopted ones too. Returns whether any are still running.
+    fn reap_children(&mut self) -> bool {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((pid, status))) if pid == self.command => {
+                    self.status = Some(ExitStatus::from_raw(status.as_raw()));
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => return true,
+                Err(_) => return false,
+            }
+        }
+    }
+
+    fn report(&self) -> Report {
+        self.status.map_or(Report::Stopped, |status| Report::Exited(status.into_raw()))
     }
 }
 
-/// Lets all go that have ended, also what was left to this process; the command's status, if it is among them.
-fn reap(command: Pid) -> Option<ExitStatus> {
-    let ended = std::iter::from_fn(|| wait(WaitOptions::NOHANG).ok().flatten());
-    let command = ended.filter(|(pid, _)| *pid == command).last();
-    command.map(|(_, status)| ExitStatus::from_raw(status.as_raw()))
+fn to_signal(number: i32) -> Signal {
+    Signal::from_named_raw(number).unwrap_or(Signal::TERM)
 }

@@ -12,11 +12,19 @@ use std::time::Duration;
 const LOOK: Duration = Duration::from_millis(10);
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
-/// SIGTERM to all, at `kill_at` SIGKILL to those that are left, until this process has no more children.
-pub(super) async fn stop(command: Pid, kill_at: Duration) {
-    signal(command, Signal::TERM);
+/// Sends `first` to all descendants, and SIGKILL from `kill_at` on, until this process has no more children.
+/// Falls back to `signal_command` where descendants cannot be listed.
+pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at: Duration) {
+    let signal_all = |signal| {
+        let Some(all) = descendants() else { return signal_command(signal) };
+        for pid in all {
+            // Some may have ended just now, and other users' processes are not ours to end.
+            kill_process(pid, signal).ok();
+        }
+    };
+    signal_all(first);
     // One that is stopped must get it, too.
-    signal(command, Signal::CONT);
+    signal_all(Signal::CONT);
     let mut pause = LOOK;
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -25,17 +33,10 @@ pub(super) async fn stop(command: Pid, kill_at: Duration) {
             Err(_) => return,
         }
         if host_time() >= kill_at {
-            signal(command, Signal::KILL);
+            signal_all(Signal::KILL);
             pause = (2 * pause).min(LOOK_MAX);
         }
         tokio::time::sleep(pause).await;
-    }
-}
-
-fn signal(command: Pid, signal: Signal) {
-    for pid in descendants().unwrap_or_else(|| vec![command]) {
-        // Some may have ended just now, and other users' processes are not ours to end.
-        kill_process(pid, signal).ok();
     }
 }
 
@@ -49,7 +50,9 @@ fn descendants() -> Option<Vec<Pid>> {
     let entries = std::fs::read_dir("/proc").ok()?;
     let all = entries.flatten().filter_map(|entry| {
         let pid = entry.file_name().to_str()?.parse().ok()?;
-        Some((Pid::from_raw(pid)?, parent(&std::fs::read_to_string(entry.path().join("stat")).ok()?)?))
+        // The name in it is cut after 15 bytes, perhaps in the middle of a character.
+        let stat = std::fs::read(entry.path().join("stat")).ok()?;
+        Some((Pid::from_raw(pid)?, parent(&String::from_utf8_lossy(&stat))?))
     });
     Some(below(&all.collect::<Vec<_>>(), getpid()))
 }

@@ -79,7 +79,7 @@ const NO_LEADER: Act = Act::Answer(concat!(
     r#"{"code":"no-leader","title":"No leader","applied":"no","retryable":true } "#
 ));
 const OUTCOME_UNKNOWN: Act = Act::Answer(concat!(
-    "HTTP/1.1 504 x\r\nconnection: close\r\ncontent-length: 64\r\n\r\n",
+    "HTTP/1.1 504 x\r\ntenure-served-by: n1\r\nconnection: close\r\ncontent-length: 64\r\n\r\n",
     r#"{"code":"outcome-unknown","applied":"unknown","retryable":true} "#
 ));
 
@@ -214,4 +214,45 @@ async fn bodies_come_from_files_when_sent() {
     std::fs::remove_file(&path).unwrap();
     let error = client.send(&put().body(Body::File(path))).await.unwrap_err();
     assert!(matches!(error, Error::Local { .. }), "{error:?}");
+}
+
+const BAD_GATEWAY: Act = Act::Answer("HTTP/1.1 502 x\r\nconnection: close\r\n\r\n{\"code\":\"upstream\"}");
+
+#[tokio::test]
+async fn after_a_proxys_error_only_what_is_safe_is_repeated() {
+    let keyed = put().header("Idempotency-Key", "1");
+    let renewal = Request::new(Method::Post, "/v1/leases/1/keepalive");
+    for request in [&get(), &keyed, &renewal] {
+        let (proxy, member) = (Script::play(&[BAD_GATEWAY]), Script::play(&[OK]));
+        client(&[&proxy.endpoint, &member.endpoint], FIVE_S).send(request).await.unwrap();
+    }
+    // A later "not applied" says nothing about the first attempt.
+    let (proxy, member) = (Script::play(&[BAD_GATEWAY]), Script::play(&[NO_LEADER]));
+    let error = client(&[&proxy.endpoint, &member.endpoint], FIVE_S).send(&keyed).await.unwrap_err();
+    assert_eq!(error.kind(), Kind::OutcomeUnknown);
+
+    let (proxy, member) = (Script::play(&[BAD_GATEWAY, BAD_GATEWAY]), Script::play(&[OK]));
+    let client = client(&[&proxy.endpoint, &member.endpoint], FIVE_S);
+    assert_eq!(client.send(&put()).await.unwrap_err().kind(), Kind::OutcomeUnknown);
+    client.send(&put()).await.expect("the next write starts at the other endpoint");
+}
+
+#[tokio::test]
+async fn a_member_without_name_encoding_gets_the_percent_encoded_name() {
+    let refusal =
+        "HTTP/1.1 400 x\r\nconnection: close\r\n\r\n{\"code\":\"invalid-parameter\",\"parameter\":\"name_encoding\"}";
+    let old = Script::play(&[Act::Answer(refusal), OK]);
+    client(&[&old.endpoint], FIVE_S).send(&Request::on_name(Method::Post, "/v1/locks", "a/b", "")).await.unwrap();
+    assert!(old.requests()[0].starts_with("POST /v1/locks/YS9i?name_encoding=base64url "));
+    assert!(old.requests()[1].starts_with("POST /v1/locks/a%2Fb "));
+}
+
+#[tokio::test]
+async fn a_stream_that_ends_cleanly_but_early_is_an_error() {
+    for answer in ["HTTP/1.0 200 OK\r\ntenure-count: 2\r\n\r\n{}\n", "HTTP/1.0 200 OK\r\n\r\n{}\n{\"ke"] {
+        let proxy = Script::play(&[Act::Answer(answer)]);
+        let mut lines = Lines::new(client(&[&proxy.endpoint], FIVE_S).open(&get()).await.unwrap());
+        assert_eq!(lines.next().await.unwrap().unwrap(), "{}");
+        assert_eq!(lines.next().await.unwrap_err().kind(), Kind::Unavailable, "{answer}");
+    }
 }

@@ -7,7 +7,7 @@
 //! refuse. While it waits, a claim keeps its place in the queue whichever member is asked.
 
 use super::super::super::claim_args::HoldArgs;
-use super::super::super::exit::{CliError, WRAPPER_FAILED};
+use super::super::super::exit::{CliError, WRAPPER_FAILED, code_of};
 use super::super::super::guard::{End, Guarded, told_apart};
 use super::super::super::output::Mode;
 use super::super::super::session::{Session, duration_text, note};
@@ -106,7 +106,7 @@ enum Ended {
 impl From<End> for Ended {
     fn from(end: End) -> Self {
         match end {
-            End::Itself(code) => Self::Code(code),
+            End::Itself(status) => Self::Code(code_of(status)),
             End::Stopped => Self::Lost,
             End::Unguarded => Self::Unguarded,
         }

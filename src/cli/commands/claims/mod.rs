@@ -8,7 +8,7 @@ use super::super::exit::{CliError, NOT_FOUND};
 use super::super::output::Mode;
 use super::super::session::Session;
 use super::write::written;
-use crate::client::{Body, Lines, Method, Request, encode_component};
+use crate::client::{Body, Lines, Method, Request};
 use holder::{Asking, Kind};
 pub(super) use holder::{host_name, sleep_until};
 use serde::Deserialize;
@@ -17,7 +17,7 @@ use serde_json::Value;
 const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value];
 
 fn on_name(method: Method, kind: Kind, name: &str, rest: &str) -> Request {
-    Request::new(method, format!("/v1/{}/{}{rest}", kind.plural(), encode_component(name.as_bytes())))
+    Request::on_name(method, &format!("/v1/{}", kind.plural()), name, rest)
 }
 
 fn on_claim(method: Method, kind: Kind, claim: &ClaimLeased) -> Request {
@@ -154,7 +154,7 @@ async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), C
                     session.out.json_line(item)?;
                 }
             }
-            Mode::Value => page.items.iter().try_for_each(|queue| session.out.line(&queue.name))?,
+            Mode::Value => page.items.iter().try_for_each(|queue| session.out.value_line(&queue.name))?,
             _ => rows.extend(page.items.iter().map(|queue| {
                 let by: Vec<&str> =
                     queue.holding().map(|claim| claim.owner.as_deref().unwrap_or(&claim.lease)).collect();
@@ -202,7 +202,7 @@ async fn leader(session: &mut Session, name: &str) -> Result<(), CliError> {
     };
     match mode {
         Mode::Json | Mode::Ndjson => session.out.json_as_sent(&answer.body),
-        _ => session.out.line(leader.value.unwrap_or_default()),
+        _ => session.out.value_line(leader.value.unwrap_or_default()),
     }
 }
 
@@ -220,7 +220,7 @@ async fn observe(session: &mut Session, name: &str) -> Result<(), CliError> {
         match mode {
             _ if kind == "bookmark" => continue,
             Mode::Json | Mode::Ndjson => session.out.json_line(&said)?,
-            Mode::Value => session.out.line(said["value"].as_str().unwrap_or_default())?,
+            Mode::Value => session.out.value_line(said["value"].as_str().unwrap_or_default())?,
             _ if kind == "vacant" => session.out.line("vacant")?,
             _ => {
                 let value = said["value"].as_str().unwrap_or_default();

@@ -104,8 +104,8 @@ fn end_with_signals(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Result<()
 fn play(args: &Dev, out: &mut Out, members: &Mutex<Members>, links: &Links) -> Result<(), CliError> {
     members.lock().start_all()?;
     members.lock().wait_ready()?;
-    out.line(members.lock().greeting())?;
-    out.line(HELP)?;
+    out.lines(members.lock().greeting())?;
+    out.lines(HELP)?;
     out.flush()?;
     let asks = std::io::stdin().is_terminal();
     let mut lines = std::io::stdin().lock().lines();
@@ -120,7 +120,7 @@ fn play(args: &Dev, out: &mut Out, members: &Mutex<Members>, links: &Links) -> R
             Ok(Order::Quit) => return Ok(()),
             Ok(order) => match carry_out(&order, &mut members.lock(), links) {
                 Ok(said) if said.is_empty() => {}
-                Ok(said) => out.line(said)?,
+                Ok(said) => out.lines(said)?,
                 Err(problem) => note(&problem),
             },
             Err(problem) => note(&problem),

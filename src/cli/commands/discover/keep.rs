@@ -115,7 +115,7 @@ impl Kept<'_> {
     async fn notify(&self) -> Result<(), CliError> {
         if let (Some(signal), Some(path)) = (self.args.signal, &self.args.pid_file) {
             let shown = path.display().to_string();
-            let text = std::fs::read_to_string(path).map_err(|error| CliError::io(&shown, &error))?;
+            let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
             let pid = text.trim().parse().ok().filter(|pid| *pid > 0).and_then(Pid::from_raw);
             let pid = pid.ok_or_else(|| CliError::other(format!("{shown} has no number of a process")))?;
             return kill_process(pid, signal).map_err(|error| CliError::io(&shown, &error.into()));

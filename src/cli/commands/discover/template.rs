@@ -2,20 +2,27 @@
 //!
 //! Invariant: text that somebody has registered gets into a file as such. What is no plain word is printed only by a
 //! template that says how: otherwise a quote or a semicolon in it would write directives of its own.
+//!
+//! minijinja cannot track where a string came from, so the template is first rendered with the special characters in
+//! `meta` masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
+//! string that the masked one printed too, because then the template wrote it or asked for it.
 
+use super::mask::Mask;
 use super::roster::Roster;
 use crate::cli::exit::CliError;
-use crate::cli::instance::{Instance, is_word};
+use crate::cli::instance::Instance;
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::{Serde, Value};
-use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, escape_formatter};
+use minijinja::value::{Kwargs, Serde, Value};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, escape_formatter, filters};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The text of a template: it is read anew each time, so that it can be changed.
 pub(super) fn filled(path: &Path, names: &[String], roster: &Roster) -> Result<String, CliError> {
     let name = path.display().to_string();
-    let source = std::fs::read_to_string(path).map_err(|error| CliError::io(&name, &error))?;
+    let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
     render(&name, &source, names, roster).map_err(|error| CliError::other(told(&name, &error)))
 }
 
@@ -27,47 +34,78 @@ fn told(name: &str, error: &Error) -> String {
 
 fn render(name: &str, source: &str, names: &[String], roster: &Roster) -> Result<String, Error> {
     // Also those that have nobody, or a template would fail with their last instance.
-    let services: BTreeMap<&str, Vec<&Instance>> =
-        names.iter().map(|name| (name.as_str(), roster.of(name).collect())).collect();
+    let services: Services<'_> = names.iter().map(|name| (name.as_str(), roster.of(name).cloned().collect())).collect();
+    let mask = Mask::new(services.values().flatten().map(|instance| &instance.meta));
+    let intended = if mask.is_empty() { BTreeSet::new() } else { render_masked(source, services.clone(), &mask)? };
+    let mut environment = new_environment()?;
+    environment.add_filter("quote", quote);
+    environment.set_formatter(move |out, state, value| {
+        let text = value.to_string();
+        let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
+        if !is_escaped && mask.applies_to(&text) && !intended.contains(&text) {
+            let problem = format!(
+                "{text:?} is no plain word: write `| quote` behind it, `| tojson` for JSON, or `| safe` to have it as it is"
+            );
+            return Err(Error::new(ErrorKind::InvalidOperation, problem));
+        }
+        escape_formatter(out, state, value)
+    });
+    environment.render_named_str(name, source, to_context(services))
+}
+
+type Services<'a> = BTreeMap<&'a str, Vec<Instance>>;
+
+fn to_context(services: Services<'_>) -> Value {
+    Value::from_pairs([("services", Value::from(Serde(services)))])
+}
+
+fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     let mut environment = Environment::new();
     environment
         .set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-    environment.add_filter("quote", quote);
-    let odd = odd_texts(roster);
-    environment.set_formatter(move |out, state, value| match value.as_str() {
-        Some(text) if !value.is_safe() && odd.contains(text) => {
-            let problem = format!(
-                "{text:?} is no plain word: write `| quote` behind it, `| tojson` for JSON, or `| safe` to have it as it is"
-            );
-            Err(Error::new(ErrorKind::InvalidOperation, problem))
-        }
-        _ => escape_formatter(out, state, value),
-    });
-    environment.render_named_str(name, source, Value::from_pairs([("services", Value::from(Serde(services)))]))
+    // By default the file's name would decide.
+    environment.set_auto_escape_callback(|_| AutoEscape::None);
+    Ok(environment)
 }
 
-/// Free text of instances that may mean more than itself.
-fn odd_texts(roster: &Roster) -> BTreeSet<String> {
-    let meta = roster.instances.values().flat_map(|instance| &instance.meta);
-    let mut pending: Vec<&serde_json::Value> = Vec::new();
-    let mut texts: Vec<&str> = Vec::new();
-    for (name, value) in meta {
-        texts.push(name);
-        pending.push(value);
+/// Renders with masked metadata, and returns the strings that the template's expressions printed.
+fn render_masked(source: &str, mut services: Services<'_>, mask: &Mask) -> Result<BTreeSet<String>, Error> {
+    for instance in services.values_mut().flatten() {
+        instance.meta = mask.apply_to_meta(&instance.meta);
     }
-    while let Some(value) = pending.pop() {
-        match value {
-            serde_json::Value::String(text) => texts.push(text),
-            serde_json::Value::Array(items) => pending.extend(items),
-            serde_json::Value::Object(members) => {
-                texts.extend(members.keys().map(String::as_str));
-                pending.extend(members.values());
-            }
-            _ => {}
-        }
+    let mut environment = new_environment()?;
+    add_unmasking_filters(&mut environment, mask);
+    let printed = Arc::new(Mutex::new(BTreeSet::new()));
+    let recorder = Arc::clone(&printed);
+    environment.set_formatter(move |out, state, value| {
+        recorder.lock().insert(value.to_string());
+        escape_formatter(out, state, value)
+    });
+    // The real rendering reports errors. One that only happens here just leaves fewer strings allowed.
+    environment.render_str(source, to_context(services)).ok();
+    Ok(std::mem::take(&mut printed.lock()))
+}
+
+fn add_unmasking_filters(environment: &mut Environment<'_>, mask: &Mask) {
+    for (name, filter) in [("quote", quote as fn(String) -> Value), ("safe", filters::safe)] {
+        let mask = mask.clone();
+        environment.add_filter(name, move |text: String| filter(mask.remove(&text)));
     }
-    texts.into_iter().filter(|text| !text.is_empty() && !is_word(text)).map(str::to_owned).collect()
+    for name in ["e", "escape"] {
+        let mask = mask.clone();
+        environment.add_filter(name, move |state: &mut State<'_, '_>, text: String| {
+            filters::escape(state, &mask.remove(&text).into())
+        });
+    }
+    let (for_json, for_replace) = (mask.clone(), mask.clone());
+    environment.add_filter("tojson", move |value: &Value, indent: Option<Value>, options: Kwargs| {
+        let unmasked = for_json.remove_from_json(&serde_json::to_value(value).unwrap_or_default());
+        filters::tojson(&Value::from(Serde(unmasked)), indent, options)
+    });
+    environment.add_filter("replace", move |text: String, from: String, to: String| {
+        text.replace(&from, &for_replace.apply(&from)).replace(&for_replace.apply(&from), &to)
+    });
 }
 
 /// A string as nginx, HAProxy and many others read it.
@@ -102,7 +140,7 @@ mod tests {
         add("services/web/2", r#"{"address":"http://h2","meta":{"zone":"b"}}"#);
         add("services/web/3", r#"{"meta":{"zone":"c"}}"#);
         let names = ["web", "api"].map(str::to_owned);
-        render("t", source, &names, &roster).map_err(|error| told("t", &error))
+        render("t.yaml.j2", source, &names, &roster).map_err(|error| told("t", &error))
     }
 
     #[test]
@@ -131,5 +169,37 @@ mod tests {
         assert!(error.starts_with("t:3: ") && error.contains("wbe"), "{error}");
         let error = filled("\n{% fro i in services %}").unwrap_err();
         assert!(error.starts_with("t:2: ") && error.contains("fro"), "{error}");
+    }
+
+    #[test]
+    fn no_expression_lets_special_characters_through() {
+        let with_meta = |rest: &str| filled(&format!("{{% set m = services.web[0].meta %}}{rest}"));
+        for refused in [
+            "{{ m.note | upper }}",
+            "{{ 'a=' ~ m.note }}",
+            "{{ 'a=' + m.note }}",
+            "{{ (m.list + ['r']) | join(',') }}",
+            "{{ m.note[:2] }}",
+            "{{ m.note | replace(' ', '_') }}",
+            "{{ '%s.' | format(m.note) }}",
+            "{{ m.list }}",
+            "{{ (m.note | quote) ~ m.note }}",
+            "{% if ';' in m.note %}{{ m.note | trim }}{% endif %}",
+            "{% for c in m.note %}{{ c }}{% endfor %}",
+        ] {
+            assert!(with_meta(refused).unwrap_err().contains("`| quote`"), "{refused}");
+        }
+        for (source, text) in [
+            ("{{ 'zone ' ~ m.zone ~ ';' }}", "zone a;"),
+            ("{{ m.list[0] | upper | quote }}", "\"P Q\""),
+            ("{{ 'a ' ~ m.list | map('quote') | join(' ') }}", "a \"p q\""),
+            ("{{ 'a ' ~ m.list | tojson }}", "a [\"p q\"]"),
+            ("{{ 'a ' ~ m.list[0] | replace(' ', '_') }}", "a p_q"),
+            ("{% with x = m.list[0] %}a {{ x | e }};{% endwith %}", "a p q;"),
+            ("{% if m.list[0] == 'p q' %}yes {{ m.zone }};{% endif %}", "yes a;"),
+            ("{% autoescape 'json' %}{{ m.zone }}{% endautoescape %}", "\"a\""),
+        ] {
+            assert_eq!(with_meta(source).as_deref(), Ok(text), "{source}");
+        }
     }
 }

@@ -79,7 +79,7 @@ pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args:
     let told = json!({"copied": run.copied, "changes": run.changes, "leases": run.leases.len(),
         "source_revision": ended.source_revision, "revision": ended.revision,
         "users": run.accounts.told.users, "roles": run.accounts.told.roles});
-    session.out.line(told.to_string())
+    session.out.json_line(&told)
 }
 
 /// How far a finished import came.

@@ -5,7 +5,7 @@
 use crate::cli::exit::CliError;
 use crate::cli::instance::Address;
 use crate::cli::service_args::Register;
-use crate::client::{Client, Credentials, Endpoint, Error, Method, Options, Request};
+use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
 use crate::net::tls::ClientFiles;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -99,15 +99,11 @@ impl Check {
                 Ok(_) => Ok(()),
                 Err(error) => Err(format!("{authority}: {error}")),
             },
-            Way::Http { client, request } => {
-                let answer = client.send(request).await;
-                match answer.map(|answer| answer.status()) {
-                    Ok(200..=299) => Ok(()),
-                    Ok(status) => Err(format!("status {status}")),
-                    Err(Error::Refused(problem)) => Err(format!("status {}", problem.status)),
-                    Err(error) => Err(error.to_string()),
-                }
-            }
+            Way::Http { client, request } => match client.fetch_status(request).await {
+                Ok(200..=299) => Ok(()),
+                Ok(status) => Err(format!("status {status}")),
+                Err(error) => Err(error.to_string()),
+            },
         }
     }
 }

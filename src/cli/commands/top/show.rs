@@ -46,7 +46,7 @@ pub(super) fn show(out: &mut Out, report: &Report, rows: usize) -> Result<(), Cl
     };
     list(out, &["BEHIND", "AT", "CLIENT", "SLOW WATCH"], report.watches.iter().take(rows).map(watch).collect())?;
     let Some(sizes) = &report.sizes else {
-        return out.line("\nthe sizes of prefixes are still being summed up");
+        return out.lines("\nthe sizes of prefixes are still being summed up");
     };
     let size = |Size { thing, keys, bytes }: &Size| {
         vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), named(thing)]

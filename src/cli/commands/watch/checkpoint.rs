@@ -24,7 +24,7 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     /// Reads the file, if there is one.
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
-        let revision = match std::fs::read_to_string(path) {
+        let revision = match crate::env::read_small_text(path) {
             Ok(text) => Some(text.trim().parse().ok().filter(|revision| *revision >= 0).ok_or_else(|| {
                 CliError::Usage(format!("{} does not hold a revision: it is no checkpoint of a watch", path.display()))
             })?),

@@ -1,23 +1,24 @@
 //! The command that a watch runs: a process group of its own, told of one event.
 
+use crate::cli::args::Watch;
 use crate::cli::exit::CliError;
+use crate::cli::guard::{End, Guarded};
 use crate::client::WatchEvent;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::pin::Pin;
-use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::process::ExitStatus;
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::{Child, Command};
+use tokio::net::unix::pipe;
 
 /// One variable of the environment; the system refuses to start a process with much longer ones.
 const VARIABLE_BYTES_MAX: usize = 100_000;
 
 pub(super) struct Running {
-    child: Child,
-    group: Option<Pid>,
+    child: Guarded,
     /// Writes the event to the child's standard input.
     feed: Option<Pin<Box<dyn Future<Output = ()>>>>,
 }
@@ -30,22 +31,11 @@ impl std::fmt::Debug for Running {
 
 impl Running {
     /// Without an event the command has an empty standard input.
-    pub(super) fn start(argv: &[OsString], event: Option<&WatchEvent>) -> Result<Self, CliError> {
-        let Some((program, arguments)) = argv.split_first() else {
-            return Err(CliError::Usage("there is no command to run".to_owned()));
-        };
-        let mut command = Command::new(program);
-        command.args(arguments).process_group(0).kill_on_drop(true);
-        command.stdin(if event.is_some() { Stdio::piped() } else { Stdio::null() });
-        for (name, value) in event.into_iter().flat_map(variables) {
-            match value {
-                Some(value) => command.env(name, value),
-                None => command.env_remove(name),
-            };
-        }
-        let mut child = command.spawn().map_err(|error| CliError::not_started(program, &error))?;
-        let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-        let feed = child.stdin.take().zip(event).map(|(mut stdin, event)| {
+    pub(super) async fn start(args: &Watch, event: Option<&WatchEvent>) -> Result<Self, CliError> {
+        let (writer, stdin) = open_input(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
+        let environment = event.into_iter().flat_map(variables);
+        let child = Guarded::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
+        let feed = writer.zip(event).map(|(mut stdin, event)| {
             let line = event.line.clone();
             let feed = async move {
                 // A command that does not read its input is none the worse.
@@ -55,11 +45,15 @@ impl Running {
             };
             Box::pin(feed) as Pin<Box<dyn Future<Output = ()>>>
         });
-        Ok(Self { child, group, feed })
+        Ok(Self { child, feed })
     }
 
     /// Waits for its end; may be dropped and called again.
     pub(super) async fn ended(&mut self) -> Result<ExitStatus, CliError> {
+        self.feed_until_end().await?.status()
+    }
+
+    async fn feed_until_end(&mut self) -> Result<End, CliError> {
         loop {
             let feed = async {
                 match &mut self.feed {
@@ -68,28 +62,33 @@ impl Running {
                 }
             };
             tokio::select! {
-                status = self.child.wait() => return status.map_err(|error| CliError::io("wait for the command", &error)),
+                end = self.child.ended() => return end,
                 () = feed => self.feed = None,
             }
         }
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        if let Some(group) = self.group {
-            // It may have ended just now.
-            kill_process_group(group, signal).ok();
-        }
+        self.child.signal(signal);
     }
 
-    /// Asks it to end, and after `grace` makes it.
-    pub(super) async fn stop(mut self, signal: Signal, grace: Duration) -> Result<ExitStatus, CliError> {
-        self.signal(signal);
-        if let Ok(ended) = tokio::time::timeout(grace, self.ended()).await {
-            return ended;
+    /// Returns when the command and everything it started have ended.
+    pub(super) async fn stop(mut self, signal: Signal) -> Result<(), CliError> {
+        self.child.stop(signal);
+        match self.feed_until_end().await? {
+            End::Stopped => Ok(()),
+            end => end.status().map(drop),
         }
-        self.signal(Signal::KILL);
-        self.ended().await
     }
+}
+
+/// Opens the command's standard input, and our end of it if there is an event to write.
+fn open_input(has_event: bool) -> std::io::Result<(Option<pipe::Sender>, OwnedFd)> {
+    if !has_event {
+        return Ok((None, std::fs::File::open("/dev/null")?.into()));
+    }
+    let (writer, reader) = pipe::pipe()?;
+    Ok((Some(writer), reader.into_blocking_fd()?))
 }
 
 fn variables(event: &WatchEvent) -> [(&'static str, Option<OsString>); 5] {

@@ -5,10 +5,11 @@
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
-use super::{Signals, Stop, next};
+use super::next;
 use crate::cli::args::{RunMode, Watch};
-use crate::cli::exit::{CliError, code_of};
+use crate::cli::exit::{CliError, SIGNALLED, code_of};
 use crate::cli::session::note;
+use crate::cli::signals::{Signals, number};
 use crate::client::{Follow, Followed, WatchEvent};
 use rustix::process::Signal;
 use std::pin::Pin;
@@ -24,7 +25,7 @@ pub(super) async fn run(
     match args.mode {
         RunMode::Each => each(follow, args, checkpoint, signals).await,
         RunMode::Latest | RunMode::Restart | RunMode::Signal(_) => {
-            Coalescing::new(args, checkpoint)?.run(follow, signals).await
+            Coalescing::new(args, checkpoint).await?.run(follow, signals).await
         }
     }
 }
@@ -44,21 +45,21 @@ async fn each(
 ) -> Result<(), CliError> {
     loop {
         let followed = tokio::select! {
-            stop = signals.stop() => return Err(stop.exit()),
+            stop = signals.next() => return Err(CliError::Told(SIGNALLED + number(stop))),
             followed = next(follow) => followed?,
         };
         if let Followed::Events(events) = followed {
             for event in &events {
-                let mut child = Running::start(&args.command, Some(event))?;
+                let mut child = Running::start(args, Some(event)).await?;
                 let stop = tokio::select! {
                     status = child.ended() => {
                         tell(status?);
                         continue;
                     }
-                    stop = signals.stop() => stop,
+                    stop = signals.next() => stop,
                 };
-                child.stop(stop.signal(), args.grace).await?;
-                return Err(stop.exit());
+                child.stop(stop).await?;
+                return Err(CliError::Told(SIGNALLED + number(stop)));
             }
         }
         reached(checkpoint, follow.position())?;
@@ -87,17 +88,17 @@ struct Coalescing<'a> {
 }
 
 enum Happened {
-    Stopped(Stop),
+    Stopped(Signal),
     Followed(Followed),
     Ended(ExitStatus),
     Quiet,
 }
 
 impl<'a> Coalescing<'a> {
-    fn new(args: &'a Watch, checkpoint: &'a mut Option<Checkpoint>) -> Result<Self, CliError> {
+    async fn new(args: &'a Watch, checkpoint: &'a mut Option<Checkpoint>) -> Result<Self, CliError> {
         // What is to be told of changes has to be there before the first.
         let told = matches!(args.mode, RunMode::Signal(_));
-        let child = if told { Some(Running::start(&args.command, None)?) } else { None };
+        let child = if told { Some(Running::start(args, None).await?) } else { None };
         Ok(Self { args, checkpoint, child, due: None, quiet: None, position: None, covered: None })
     }
 
@@ -112,8 +113,8 @@ impl<'a> Coalescing<'a> {
             };
             match happened {
                 Happened::Stopped(stop) => {
-                    self.stop(stop.signal()).await?;
-                    return Err(stop.exit());
+                    self.stop(stop).await?;
+                    return Err(CliError::Told(SIGNALLED + number(stop)));
                 }
                 Happened::Followed(followed) => {
                     if let Followed::Events(events) = followed
@@ -154,7 +155,7 @@ impl<'a> Coalescing<'a> {
             }
         };
         Ok(tokio::select! {
-            stop = signals.stop() => Happened::Stopped(stop),
+            stop = signals.next() => Happened::Stopped(stop),
             status = ended => Happened::Ended(status?),
             () = quiet => Happened::Quiet,
             followed = next(follow) => Happened::Followed(followed?),
@@ -187,7 +188,7 @@ impl<'a> Coalescing<'a> {
             }
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
                 self.stop(Signal::TERM).await?;
-                self.child = Some(Running::start(&self.args.command, Some(&event))?);
+                self.child = Some(Running::start(self.args, Some(&event)).await?);
             }
         }
         if self.args.mode == RunMode::Latest { Ok(()) } else { reached(self.checkpoint, self.covered) }
@@ -195,7 +196,7 @@ impl<'a> Coalescing<'a> {
 
     async fn stop(&mut self, signal: Signal) -> Result<(), CliError> {
         match self.child.take() {
-            Some(child) => child.stop(signal, self.args.grace).await.map(drop),
+            Some(child) => child.stop(signal).await,
             None => Ok(()),
         }
     }

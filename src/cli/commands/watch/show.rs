@@ -45,7 +45,7 @@ fn write(out: &mut Out, mode: Mode, event: &WatchEvent) -> Result<(), CliError> 
         Mode::Value => Ok(()),
         Mode::Human | Mode::Env | Mode::Yaml | Mode::Properties => {
             let line = event_line(out, event);
-            out.line(line)
+            out.raw_line(line)
         }
     }
 }

@@ -1,0 +1,69 @@
+//! Replaces the special characters in instances' metadata with private-use characters, and back.
+//!
+//! Invariant: masked metadata holds only plain words and private-use characters. It must not know templates.
+
+use crate::cli::instance::is_word;
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+
+/// The start of Unicode's two private-use planes.
+const FIRST_STAND_IN: u32 = 0xf_0000;
+
+#[derive(Debug, Clone)]
+pub(super) struct Mask {
+    /// Sorted. A character's position is the offset of its stand-in.
+    special: Vec<char>,
+}
+
+impl Mask {
+    pub(super) fn new<'a>(metadata: impl Iterator<Item = &'a Map<String, Value>>) -> Self {
+        let mut special = BTreeSet::new();
+        for meta in metadata {
+            map_object(meta, &mut |text| {
+                special.extend(text.chars().filter(|c| !is_word(c.encode_utf8(&mut [0; 4]))));
+                String::new()
+            });
+        }
+        Self { special: special.into_iter().collect() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.special.is_empty()
+    }
+
+    pub(super) fn applies_to(&self, text: &str) -> bool {
+        text.chars().any(|c| self.special.binary_search(&c).is_ok())
+    }
+
+    pub(super) fn apply(&self, text: &str) -> String {
+        let stand_in = |at: usize| char::from_u32(FIRST_STAND_IN + u32::try_from(at).ok()?);
+        text.chars().map(|c| self.special.binary_search(&c).map_or(c, |at| stand_in(at).unwrap_or(char::MAX))).collect()
+    }
+
+    pub(super) fn remove(&self, text: &str) -> String {
+        let original = |c: char| self.special.get(u32::from(c).checked_sub(FIRST_STAND_IN)? as usize).copied();
+        text.chars().map(|c| original(c).unwrap_or(c)).collect()
+    }
+
+    pub(super) fn apply_to_meta(&self, meta: &Map<String, Value>) -> Map<String, Value> {
+        map_object(meta, &mut |text| self.apply(text))
+    }
+
+    pub(super) fn remove_from_json(&self, value: &Value) -> Value {
+        map_texts(value, &mut |text| self.remove(text))
+    }
+}
+
+/// Changes every string in `value`, names included.
+fn map_texts(value: &Value, change: &mut dyn FnMut(&str) -> String) -> Value {
+    match value {
+        Value::String(text) => change(text).into(),
+        Value::Array(items) => items.iter().map(|item| map_texts(item, change)).collect(),
+        Value::Object(members) => map_object(members, change).into(),
+        other => other.clone(),
+    }
+}
+
+fn map_object(members: &Map<String, Value>, change: &mut dyn FnMut(&str) -> String) -> Map<String, Value> {
+    members.iter().map(|(name, value)| (change(name), map_texts(value, change))).collect()
+}

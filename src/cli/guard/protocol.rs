@@ -1,0 +1,64 @@
+//! What a wrapper and its guard tell each other, as one line of JSON per message.
+//!
+//! Both ends are the same binary, so the format has no versions. It must not know what the command's claim is.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::io::Write as _;
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+
+/// A message from the wrapper to the guard.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Order {
+    /// The command must have ended by this `host_time`.
+    GoneBy(Duration),
+    /// Forward this signal.
+    Signal(i32),
+    /// Stop the whole process tree, first with this signal.
+    Stop(i32),
+    /// The command was not interrupted, so the processes that it left may run on.
+    Detach,
+}
+
+/// A message from the guard to the wrapper.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Report {
+    Started,
+    /// The command has exited and left processes running. The wrapper answers `Stop` or `Detach`.
+    LeftProcesses,
+    /// The command's wait status.
+    Exited(i32),
+    Stopped,
+    NotStarted {
+        message: String,
+        code: u8,
+    },
+}
+
+#[derive(Debug)]
+pub(super) struct Channel {
+    socket: UnixStream,
+    lines: Lines<BufReader<tokio::net::UnixStream>>,
+}
+
+impl Channel {
+    pub(super) fn new(socket: UnixStream) -> std::io::Result<Self> {
+        socket.set_nonblocking(true)?;
+        let lines = BufReader::new(tokio::net::UnixStream::from_std(socket.try_clone()?)?).lines();
+        Ok(Self { socket, lines })
+    }
+
+    /// Errors are ignored: if the other end is gone, `receive` says so.
+    pub(super) fn send(&self, message: &impl Serialize) {
+        if let Ok(line) = serde_json::to_string(message) {
+            (&self.socket).write_all((line + "\n").as_bytes()).ok();
+        }
+    }
+
+    /// Returns `None` once the other end is gone. Cancel safe.
+    pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> Option<T> {
+        serde_json::from_str(&self.lines.next_line().await.ok()??).ok()
+    }
+}

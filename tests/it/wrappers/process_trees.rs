@@ -1,0 +1,136 @@
+//! Every wrapper, ended in every way: no process of an interrupted command outlives the claim or the wrapper.
+
+use super::{Bench, SOON, has_lines, lines, signal};
+use crate::support::eventually;
+use futures_util::future::join_all;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+/// A step that notes its process id, and that only SIGKILL or the end of the test stops.
+const STEP: &str = "trap '' TERM INT HUP QUIT USR1 USR2; echo $$ >>steps; while [ -e steps ]; do sleep 0.5; done";
+/// Three steps: a pipeline, and one whose parent is gone and that has left the session.
+const JOB: &str = r#"ulimit -c 0; echo $$ >job; (setsid sh -c "$STEP" &); sh -c "$STEP" | sh -c "$STEP" & wait"#;
+const STEPS: usize = 3;
+
+#[derive(Debug, Clone, Copy)]
+enum Ending {
+    Wrapper(Signal),
+    /// As from a terminal or a service manager.
+    Group(Signal),
+    /// The job catches the signal and exits with 0.
+    Caught(Signal),
+    Job(Signal),
+}
+
+const ENDINGS: [Ending; 12] = [
+    Ending::Wrapper(Signal::TERM),
+    Ending::Wrapper(Signal::INT),
+    Ending::Wrapper(Signal::HUP),
+    Ending::Wrapper(Signal::QUIT),
+    Ending::Wrapper(Signal::USR1),
+    Ending::Wrapper(Signal::USR2),
+    Ending::Wrapper(Signal::KILL),
+    Ending::Group(Signal::TERM),
+    Ending::Group(Signal::INT),
+    Ending::Caught(Signal::INT),
+    Ending::Job(Signal::TERM),
+    Ending::Job(Signal::KILL),
+];
+
+fn start(bench: &Bench, folder: &Path, wrapper: &str, job: &str) -> Child {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
+    command.args(["--endpoints", bench.node.address()]).args(wrapper.split(' '));
+    command.args(["--grace", "500ms", "--", "sh", "-c", job]).env("STEP", STEP).current_dir(folder);
+    command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+}
+
+fn read_pids(file: &Path) -> Vec<Pid> {
+    lines(file).iter().map(|line| Pid::from_raw(line.parse().unwrap()).unwrap()).collect()
+}
+
+fn is_any_running(pids: &[Pid]) -> bool {
+    pids.iter().any(|pid| test_kill_process(*pid).is_ok())
+}
+
+/// `claim` is the prefix of the keys that must outlive the steps.
+async fn check_ending(bench: &Bench, wrapper: String, claim: Option<String>, ending: Ending) {
+    let (folder, case) = (tempfile::tempdir().unwrap(), format!("{wrapper}: {ending:?}"));
+    let trap = if matches!(ending, Ending::Caught(_)) { "trap 'exit 0' INT;" } else { "" };
+    let mut child = start(bench, folder.path(), &wrapper, &format!("{trap} {JOB}"));
+    has_lines(&folder.path().join("steps"), STEPS).await;
+    let steps = read_pids(&folder.path().join("steps"));
+    match ending {
+        Ending::Wrapper(sent) => signal(&child, sent),
+        Ending::Group(sent) | Ending::Caught(sent) => kill_process_group(Pid::from_child(&child), sent).unwrap(),
+        Ending::Job(sent) => kill_process(read_pids(&folder.path().join("job"))[0], sent).unwrap(),
+    }
+    // A lease that is held by a connection ends with the wrapper's process.
+    let claim = claim.filter(|_| !(wrapper.starts_with("lease") && matches!(ending, Ending::Wrapper(Signal::KILL))));
+    eventually(&case, SOON, async || {
+        let has_exited = child.try_wait().unwrap().is_some_and(|status| status.code().is_some());
+        let is_released = match &claim {
+            Some(prefix) => bench.get(&format!("/v1/kv?prefix={prefix}&count_only")).await["count"] == 0,
+            None => false,
+        };
+        let is_running = is_any_running(&steps);
+        assert!(!(is_running && (has_exited || is_released)), "{case}: a step runs on");
+        !is_running
+    })
+    .await;
+    child.kill().unwrap();
+    child.wait().unwrap();
+}
+
+async fn put_watched_key(bench: &Bench) {
+    bench.http.put(format!("{}/v1/kv/k", bench.node.url())).send().await.unwrap().error_for_status().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_command_ends_with_all_its_processes() {
+    // With a handler here, children do not inherit an ignored SIGHUP from `nohup cargo test`.
+    let _hangups = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
+    let bench = Bench::start().await;
+    put_watched_key(&bench).await;
+    for (wrapper, claim) in [
+        ("lock NAME", Some("_tenure/locks/NAME/")),
+        ("sem NAME --limit 1", Some("_tenure/semaphores/NAME/")),
+        ("elect NAME --value v", Some("_tenure/elections/NAME/")),
+        ("lease hold --put NAME/k=v", Some("NAME/")),
+        // An instance leaves the register first, so that it gets no more traffic.
+        ("register web/NAME 127.0.0.1:80", None),
+        ("watch k --initial --mode restart", None),
+        ("watch k --initial --mode each", None),
+        ("watch k --mode signal=HUP", None),
+    ] {
+        let cases = ENDINGS.into_iter().enumerate().map(|(at, ending)| {
+            let named = |text: &str| text.replace("NAME", &format!("n{at}"));
+            check_ending(&bench, named(wrapper), claim.map(named), ending)
+        });
+        join_all(cases).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_waits_for_all_processes_of_the_run_before() {
+    let bench = Bench::start().await;
+    put_watched_key(&bench).await;
+    let mut watch = start(&bench, bench.folder.path(), "watch k --initial --mode restart", JOB);
+    has_lines(&bench.file("steps"), STEPS).await;
+    let first = read_pids(&bench.file("steps"));
+    put_watched_key(&bench).await;
+    has_lines(&bench.file("steps"), STEPS + 1).await;
+    assert!(!is_any_running(&first));
+    signal(&watch, Signal::TERM);
+    assert_eq!(watch.wait().unwrap().code(), Some(143));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_is_not_interrupted_may_leave_a_daemon() {
+    let bench = Bench::start().await;
+    let mut holder = start(&bench, bench.folder.path(), "lock deploy", r#"sh -c "$STEP" & exit 3"#);
+    assert_eq!(holder.wait().unwrap().code(), Some(3));
+    has_lines(&bench.file("steps"), 1).await;
+    assert!(is_any_running(&read_pids(&bench.file("steps"))));
+}
