@@ -3565,7 +3565,8 @@ paths:
       description: |
         Needs exactly one of the three fields, as JSON or as query parameters. Forgets every version
         that was superseded at or before the chosen revision; current values stay. Reads below it are
-        answered 410 from then on. Nodes also compact by themselves.
+        answered 410 from then on. Nodes also compact by themselves. With authentication on, you need
+        the right to write every key, or a rule to write exactly the key `_tenure/compact`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/compact?keep_revisions=10000'   # → 200 {"compacted_revision":…
         curl --json '{"keep":"24h"}' localhost:2379/v1/compact   # → 200 {"compacted_revision":…
@@ -5593,12 +5594,12 @@ paths:
       summary: Put a backup in the place of everything
       description: |
         With `ns`, in the place of that namespace alone: by the only store in the backup, or by the one of that name.
-        The backup is loaded for trial on every voter before anything is changed; then all members go
+        The backup is loaded for trial on a majority of the voters before anything is changed; then all members go
         over to it at the same point of the log. The revision rises above that of the store and of the
         backup, and everything older counts as compacted: whoever watches or compares with a former
-        revision gets 410 (or a `reset`), and nothing waits in a history that is gone. Leases with their
-        keys, all claims of locks, semaphores and elections, and idempotency keys are dropped: nobody
-        owns anything by a backup. Members and settings stay. It may take minutes for a large backup.
+        revision gets 410 (or a `reset`), and nothing waits in a history that is gone. All claims of locks,
+        semaphores and elections, and idempotency keys, are dropped. So are leases and their keys, unless you
+        ask for `keep_leases`. Members and settings stay. It may take minutes for a large backup.
 
         504 `outcome-unknown`: look at `/v1/status`; if the revision has not risen, send it again.
       x-curl: |
@@ -5616,6 +5617,10 @@ paths:
           description: |
             Restore a backup without authentication onto a cluster that has it on, so that whoever reaches the cluster may do
             everything. Without this, it is refused (400).
+          schema: { type: boolean, default: false }
+        - name: keep_leases
+          in: query
+          description: Bring back the backup's leases and their keys, each with its full TTL.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -5645,8 +5650,30 @@ paths:
                   revision:
                     description: The store's revision from now on; older ones are compacted.
                     $ref: '#/components/schemas/Revision'
+                  backup_time:
+                    description: The time of the last write in the backup.
+                    type: string
+                    format: date-time
+                  left_out:
+                    description: What the backup has and the store does not.
+                    type: object
+                    required: [leases, keys, claims]
+                    additionalProperties: false
+                    properties:
+                      leases: { type: integer, minimum: 0 }
+                      keys: { type: integer, minimum: 0, description: Keys with a lease or a TTL. }
+                      claims: { type: integer, minimum: 0, description: 'Claims on locks, semaphores and elections.' }
+                  missing_members:
+                    description: Voters that did not get the backup. They fetch it when they are back.
+                    type: array
+                    items: { type: string }
               examples:
-                restored: { value: { revision: 90213 } }
+                restored:
+                  value:
+                    revision: 90213
+                    backup_time: '2026-12-18T09:14:59.000Z'
+                    left_out: { leases: 12, keys: 1187, claims: 1 }
+                    missing_members: []
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -8957,7 +8984,7 @@ components:
       additionalProperties: false
     MemberUrl:
       type: string
-      pattern: '^http://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):[0-9]+$'
+      pattern: '^https?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):[0-9]+$'
     Member:
       type: object
       required: [id, name, role, state, peer_url, client_url, version, applied_index, match_index, lag_entries, last_contact_ms, db_bytes]
@@ -9581,7 +9608,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore] }
         missing:
           description: The voters that cannot be reached, while there is no quorum.
           type: array

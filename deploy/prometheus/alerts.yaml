@@ -212,6 +212,15 @@ groups:
             for a report. If all members say this, no state has a majority. Then bring the missing members back, or
             remove those that are wrong.
 
+      - alert: TenureSplitRestore
+        expr: tenure_alarm{alarm="split-restore"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: One restore has made two clusters, and both take writes
+          description: >-
+            The log of {{ $labels.instance }} names the other cluster. Choose the one to keep. Stop the members of the
+            other, and start them with an empty data directory and `--join`.
+
       - alert: TenureNamespaceStopped
         expr: tenure_alarm{alarm="namespace-stopped"} == 1
         labels: { severity: critical }

@@ -32,13 +32,13 @@ impl Operation {
     /// Whether it is told whatever becomes of it: a log-in, or what looks after the store, its users or its members.
     pub(super) fn administers(self) -> bool {
         let is_for_all = matches!(self.admits(), Admits::Anybody | Admits::Users);
-        matches!(self, Self::AuthLogin | Self::AuthLogout | Self::SnapshotGet) || !is_for_all && self.mutates()
+        matches!(self, Self::AuthLogin | Self::AuthLogout | Self::SnapshotGet | Self::Compact)
+            || !is_for_all && self.mutates()
     }
 
     pub(crate) fn reach(self) -> Reach {
         match self {
-            Self::Compact
-            | Self::HashGet
+            Self::HashGet
             | Self::SnapshotGet
             | Self::Restore
             | Self::Health
@@ -143,9 +143,9 @@ impl Operation {
             | Self::AuthCheck
             // One's own record and roles may be seen: the auth tables decide.
             | Self::UserGet
-            | Self::RoleGet => Admits::Users,
-            Self::Compact
-            | Self::Restore
+            | Self::RoleGet
+            | Self::Compact => Admits::Users,
+            Self::Restore
             | Self::AuthGet
             | Self::AuthPut
             | Self::UserList
@@ -179,8 +179,7 @@ impl Operation {
 
 /// Every method of etcd's services by its path's two parts.
 pub(super) const METHODS: &[(&str, &[&str], Admits)] = &[
-    ("etcdserverpb.KV", &["Range", "RangeStream", "Put", "DeleteRange", "Txn"], Admits::Users),
-    ("etcdserverpb.KV", &["Compact"], Admits::Root),
+    ("etcdserverpb.KV", &["Range", "RangeStream", "Put", "DeleteRange", "Txn", "Compact"], Admits::Users),
     ("etcdserverpb.Watch", &["Watch"], Admits::Users),
     (
         "etcdserverpb.Lease",
@@ -415,7 +414,7 @@ mod tests {
     #[test]
     fn what_is_not_in_the_table_is_for_root() {
         assert_eq!(method_admits("/etcdserverpb.KV/Range"), Admits::Users);
-        assert_eq!(method_admits("/etcdserverpb.KV/Compact"), Admits::Root);
+        assert_eq!(method_admits("/etcdserverpb.KV/Compact"), Admits::Users);
         assert_eq!(known_method("/etcdserverpb.KV/Compact"), Some(("etcdserverpb.KV", "Compact")));
         for unknown in ["/etcdserverpb.KV/Range2", "/etcdserverpb.KV/", "", "/", "//", "etcdserverpb.KV/Range"] {
             assert_eq!(method_admits(unknown), Admits::Root, "{unknown}");

@@ -85,7 +85,7 @@ async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
             let each = found.iter().map(|(id, catalog)| format!("{id:x} (until {})", moment(catalog.newest_ms())));
             let each: Vec<String> = each.collect();
             Err(BackupError::Wanted(format!(
-                "{shown} has backups of several clusters, choose one: {}",
+                "{shown} has backups of several clusters, choose one with --cluster: {}",
                 each.join(", ")
             )))
         }

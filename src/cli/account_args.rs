@@ -134,6 +134,9 @@ pub(super) struct RoleSet {
     /// The same for elections
     #[arg(long, value_name = "NAME")]
     pub(super) election: Vec<String>,
+    /// Compact the history of all keys, as a Kubernetes API server does
+    #[arg(long)]
+    pub(super) compact: bool,
 }
 
 #[derive(Debug, Subcommand)]

@@ -975,9 +975,12 @@ pub(super) struct Recover {
     /// Name of that member
     #[arg(long, default_value = "n1")]
     pub(super) name: String,
-    /// Yes: acknowledged writes may be lost, and all leases and locks end
+    /// Yes: acknowledged writes may be lost, and all locks end
     #[arg(long, required = true)]
     pub(super) force_new_cluster: bool,
+    /// Keep leases and their keys, each with its full TTL
+    #[arg(long)]
+    pub(super) keep_leases: bool,
 }
 
 #[derive(Debug, Args)]

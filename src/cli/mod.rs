@@ -93,8 +93,8 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
         }
         Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
             file,
-            target: RestoreTarget { data_dir: Some(data_dir), name, .. },
-        })) => commands::backup::restore(&file, &data_dir, name, mode, &mut Out::new(&global)),
+            target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
+        })) => commands::backup::restore(&file, data_dir, target, mode, &mut Out::new(&global)),
         Command::Backup(BackupCommand::Status(backups)) => {
             session::block_on(commands::restore::status(&backups, mode, &mut Out::new(&global)))
         }
@@ -162,7 +162,13 @@ async fn talk(command: Command, mut session: Session) -> Result<(), CliError> {
         Command::Import(import) => commands::import::import(&mut session, &import).await,
         Command::Snapshot(SnapshotCommand::Save(save)) => commands::backup::save(&mut session, &save).await,
         Command::Snapshot(SnapshotCommand::Restore(restore)) => {
-            commands::backup::restore_running(&mut session, &restore.file, &restore.target).await
+            commands::backup::restore_running(
+                &mut session,
+                &restore.file,
+                &restore.file.to_string_lossy(),
+                &restore.target,
+            )
+            .await
         }
         Command::Config(ConfigCommand::Show(_)) => commands::config::show_running(&mut session).await,
         Command::Serve(_)

@@ -31,6 +31,8 @@ pub use read::{
     Authorized, Credentials, KeyInfo, LeaseInfo, Reader, Request, Stats, TokenInfo, TokenLife, UserInfo, View,
 };
 pub(crate) use read::{QueueOrder, Queued};
+pub(crate) use renew::LeasePolicy;
+pub use renew::LeftOut;
 pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
 pub use trial::Trial;

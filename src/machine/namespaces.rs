@@ -15,7 +15,9 @@ use super::image::restore::Restored;
 use super::image::{Image, NAMESPACE, block};
 use super::read::Reader;
 use super::read::authority::Tables;
+use super::renew::LeasePolicy;
 use super::state::hash::{Kind, Part};
+use super::state::numbers::FEATURE_LEVEL_0_3;
 use super::state::root::Root;
 use super::trim::{Compacted, Trimmed};
 use super::writer::{LeaseChange, Machine, Options};
@@ -375,6 +377,7 @@ impl Machines {
             }),
             (Command::Namespace(NamespaceCommand::Delete { id }), _) => {
                 if let Some(machine) = self.take(*id) {
+                    self.root.retire_revisions(machine.root.numbers.revision);
                     under_way.elsewhere.remove(id);
                     under_way.ended.push((*id, machine));
                     self.publish_one(*id);
@@ -440,13 +443,25 @@ impl Machines {
     /// # Errors
     /// As there.
     pub fn renew(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
+        self.renew_with(LeasePolicy::Drop, bump, at, membership)
+    }
+
+    pub(crate) fn renew_with(
+        &mut self,
+        policy: LeasePolicy,
+        bump: Revision,
+        at: LogPosition,
+        membership: Bytes,
+    ) -> Result<Revision, Fault> {
+        // The lost history may have had namespaces that the backup lacks.
+        self.root.retire_revisions(self.root.root.namespaces.revision_floor().saturating_add(bump));
         for id in self.others.keys().copied().collect::<Vec<_>>() {
             if let Some(space) = self.others.get_mut(&id) {
-                space.machine.renew(bump, at, Bytes::new())?;
+                space.machine.renew_with(policy, bump, at, Bytes::new())?;
             }
             self.note_hash(id);
         }
-        self.root.renew(bump, at, membership)
+        self.root.renew_with(policy, bump, at, membership)
     }
 
     /// The states after the last applied entry.
@@ -484,7 +499,17 @@ impl Machine {
     fn beside(&self) -> Self {
         let values = Arc::new(self.values.beside());
         let quota_bytes = self.root.numbers.quota_bytes;
-        Self::from_root(Root::empty(values, quota_bytes, self.root.idempotency.max()))
+        let mut root = Root::empty(values, quota_bytes, self.root.idempotency.max());
+        // Nothing counts as compacted: a watch from revision 1 must still get the whole history.
+        root.numbers.revision = self.root.namespaces.revision_floor().saturating_add(1);
+        Self::from_root(root)
+    }
+
+    /// Keeps namespaces that are created from now on from using revisions up to this one.
+    fn retire_revisions(&mut self, highest: Revision) {
+        if self.root.numbers.feature_level >= FEATURE_LEVEL_0_3 {
+            self.root.namespaces.raise_revision_floor(highest, &mut self.root.sum);
+        }
     }
 
     /// Whether there is authentication, and the revision of users and roles.

@@ -2,22 +2,84 @@
 //!
 //! Invariants: the revision rises past everything the former history can have reached, and all below
 //! counts as compacted, so that whoever remembers one of its revisions is refused instead of waiting
-//! in it; leases go with their keys, and idempotency records and tokens go, since nobody may own by a backup;
-//! every other key keeps its value, revisions and version.
+//! in it; claims, idempotency records and login tokens are dropped, because nobody may own anything through a backup;
+//! leases are dropped with their keys, or restart with their full TTL; every key that stays keeps its value, revisions
+//! and version.
 
 use crate::machine::apply::{Applied, Outcome};
 use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::{Batch, Caller, Command, DeleteReason, Fault, LogPosition, Proposal, Reply, Revision, limits};
+use crate::model::{
+    Batch, Caller, ClaimKind, Command, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Op, Proposal, Reply,
+    Revision, Txn, limits,
+};
 use bytes::Bytes;
 
+const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
+
+/// What a restore does with the leases in a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeasePolicy {
+    Drop,
+    Keep,
+}
+
+impl LeasePolicy {
+    /// Follows `Command::Restore` in its log entry to ask for `Keep`. No lease has the id 0, which stands for all here.
+    /// `Command` is a released type, so it cannot get a field for this.
+    pub(crate) const KEEP_COMMAND: Command = Command::LeaseRenew { id: 0 };
+
+    pub(crate) fn from_flag(keep_leases: bool) -> Self {
+        if keep_leases { Self::Keep } else { Self::Drop }
+    }
+
+    pub(crate) fn from_batch(batch: &Batch) -> Self {
+        Self::from_flag(matches!(&batch.proposals[..], [_, second] if second.command == Self::KEEP_COMMAND))
+    }
+}
+
+/// What a restore leaves out of a backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct LeftOut {
+    pub leases: u64,
+    /// Keys with a lease or a TTL, apart from those below `_tenure/`.
+    pub keys: u64,
+    /// Holders and waiters of locks, semaphores and elections.
+    pub claims: u64,
+}
+
 impl Machine {
+    pub(super) fn add_left_out(&self, policy: LeasePolicy, total: &mut LeftOut) {
+        let (claim_prefixes, dropped) = (CLAIM_KINDS.map(ClaimKind::root), u64::from(policy == LeasePolicy::Drop));
+        for id in self.root.leases.ids() {
+            total.leases += dropped;
+            for key in self.root.attached.keys(id) {
+                if !key.starts_with(HIDDEN_PREFIX) {
+                    total.keys += dropped;
+                } else if claim_prefixes.iter().any(|prefix| key.starts_with(prefix)) {
+                    total.claims += 1;
+                }
+            }
+        }
+    }
+
     /// Ends what must not outlive its history, then stands at `at` in a log of `membership`, with a
     /// revision raised by `bump`, which it answers. Before anything was applied to this machine.
     ///
     /// # Errors
     /// A fault of the block store, or if the revision would not fit.
     pub fn renew(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
-        self.end_leases()?;
+        self.renew_with(LeasePolicy::Drop, bump, at, membership)
+    }
+
+    pub(super) fn renew_with(
+        &mut self,
+        policy: LeasePolicy,
+        bump: Revision,
+        at: LogPosition,
+        membership: Bytes,
+    ) -> Result<Revision, Fault> {
+        self.settle_leases(policy)?;
         let root = &mut self.root;
         root.idempotency.clear(&mut root.sum);
         root.auth.drop_tokens(&mut root.sum);
@@ -33,8 +95,8 @@ impl Machine {
     }
 
     /// Goes on with the state of a backup, at a revision above both histories. The quota, the limit of
-    /// values, log time, the feature level and the membership stay; users and roles are the backup's; leases, with their keys, tokens and
-    /// idempotency records are dropped.
+    /// values, log time, the feature level and the membership stay; users and roles are the backup's.
+    /// `batch` says whether the backup's leases are kept.
     ///
     /// # Errors
     /// As `renew`.
@@ -44,13 +106,17 @@ impl Machine {
         let (feature_level, lease_starts) = (former.numbers.feature_level, former.lease_starts);
         let (auth_revision, value_bytes_max) = (former.auth.revision(), former.value_bytes_max);
         let membership = former.membership.clone();
-        let leases = former.leases.ids().map(|id| LeaseChange::Ended { id }).collect();
+        let mut leases: Vec<_> = former.leases.ids().map(|id| LeaseChange::Ended { id }).collect();
         let above = former.numbers.revision.max(backup.root.numbers.revision) + 1;
-        let revision = backup.renew(above - backup.root.numbers.revision, at, Bytes::new())?;
+        // Kept leases restart with generations that no expiry still in the log can name.
+        backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
+        let bump = above - backup.root.numbers.revision;
+        let revision = backup.renew_with(LeasePolicy::from_batch(batch), bump, at, Bytes::new())?;
         let root = &mut backup.root;
+        let started = |id| Some(LeaseChange::Started { id, ttl_ms: root.leases.get(id)?.ttl_ms });
+        leases.extend(root.leases.ids().filter_map(started));
         root.membership = membership;
         root.auth.succeed(auth_revision, &mut root.sum);
-        root.lease_starts = root.lease_starts.max(lease_starts);
         root.numbers.now_ms = root.numbers.now_ms.max(now_ms);
         root.numbers.quota_bytes = quota_bytes;
         root.limit_values(value_bytes_max);
@@ -60,19 +126,27 @@ impl Machine {
         Ok(Applied { outcomes: vec![outcome], events: Vec::new(), leases, revision })
     }
 
-    fn end_leases(&mut self) -> Result<(), Fault> {
+    fn settle_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
+        if policy == LeasePolicy::Keep {
+            let deletes = CLAIM_KINDS.map(|kind| Op::Delete { range: KeyRange::prefix(kind.root()), prev_kv: false });
+            self.apply_unlogged([Command::Txn(Txn { success: deletes.into(), ..Txn::default() })])?;
+        }
         let ids: Vec<_> = self.root.leases.ids().collect();
         for ids in ids.chunks(limits::BATCH_PROPOSALS_MAX) {
-            let revoke = |id: &i64| Proposal {
-                caller: Caller::System,
-                idempotency: None,
-                command: Command::LeaseRevoke { id: *id, reason: DeleteReason::LeaseRevoked },
-            };
-            let proposals = ids.iter().map(revoke).collect();
-            let next = self.root.applied.map_or(1, |applied| applied.index + 1);
-            let at = LogPosition { index: next, ..self.root.applied.unwrap_or_default() };
-            self.apply(at, &Batch { proposed_at_ms: 0, wall_ms: 0, proposals })?;
+            self.apply_unlogged(ids.iter().map(|&id| match policy {
+                LeasePolicy::Drop => Command::LeaseRevoke { id, reason: DeleteReason::LeaseRevoked },
+                // This also drops the lease's checkpoint.
+                LeasePolicy::Keep => Command::LeaseRenew { id },
+            }))?;
         }
         Ok(())
+    }
+
+    fn apply_unlogged(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), Fault> {
+        let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
+        let proposals = commands.into_iter().map(propose).collect();
+        let next = self.root.applied.map_or(1, |applied| applied.index + 1);
+        let at = LogPosition { index: next, ..self.root.applied.unwrap_or_default() };
+        self.apply(at, &Batch { proposed_at_ms: 0, wall_ms: 0, proposals }).map(drop)
     }
 }

@@ -59,7 +59,7 @@ pub enum Why {
     TooStale,
     #[error("this member has not applied the wanted revision in time")]
     RevisionNotReached,
-    #[error("the backup could not be staged on every voter")]
+    #[error("the backup could not be staged on enough voters")]
     NotStaged,
     #[error("the members' states differ: this member does not serve this until that is resolved")]
     Diverged,

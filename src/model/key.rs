@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 /// Keys of locks, elections, semaphores, rate limits and namespaces live below this prefix.
 /// A range sees them only when its start lies below the prefix too (`KeyRange::visible_parts`).
 pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
+/// From feature level 4 on, a put of a number to this key is written at that revision, if it lies ahead.
+pub const REVISION_KEY: &str = "_tenure/revision";
+/// From feature level 4 on, a role with a rule to write exactly this key may compact.
+pub const COMPACT_KEY: &str = "_tenure/compact";
 const HIDDEN_END: &[u8] = b"_tenure0";
 
 /// The half-open interval `[start, end)` of keys in byte order; `end: None` is unbounded.

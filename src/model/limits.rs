@@ -2,6 +2,8 @@
 
 /// Revisions stay below 2^53, so that JSON readers keep them exact; a later one in a request is refused.
 pub const REVISION_MAX: i64 = (1 << 53) - 1;
+/// How far an import or a restore may raise the revision. It leaves room for more writes than a store will ever see.
+pub const REVISION_JUMP_MAX: i64 = 1 << 51;
 /// A key's length in bytes over REST; longer is refused (`key-too-long`).
 pub const KEY_BYTES_MAX: usize = 4096;
 /// A request body (etcd's default); longer is refused (`too-large`).

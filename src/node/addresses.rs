@@ -3,7 +3,7 @@
 //! Its peers know it by the membership, so with another peer URL none of them reaches it and it hears of no
 //! leader: then it asks the others one by one, as a newcomer would. Invariant: only what was set with
 //! `--advertise-peer` and `--advertise-client` is announced; what an operator changed in the membership
-//! stands if nothing is set.
+//! stands if nothing is set. A recovered member has no URLs in the membership, and announces those it derives.
 
 use super::asker::{Asker, Heard};
 use super::config::Checked;
@@ -22,19 +22,21 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Advertised {
     pub(super) peer_url: String,
     pub(super) client_url: String,
+    /// Has the URLs that the member derives from its ports.
+    derived: Card,
 }
 
 impl Advertised {
-    pub(super) fn of(config: &Checked) -> Self {
+    pub(super) fn new(config: &Checked, derived: Card) -> Self {
         let client_url = if config.advertise_client_set { config.advertise_client.clone() } else { String::new() };
-        Self { peer_url: config.advertise_peer.clone(), client_url }
+        Self { peer_url: config.advertise_peer.clone(), client_url, derived }
     }
 
     fn of_member(&self, known: &Member) -> Member {
-        let or_known = |own: &str, known: &str| if own.is_empty() { known.to_owned() } else { own.to_owned() };
+        let first_set = |urls: [&String; 3]| urls.into_iter().find(|url| !url.is_empty()).cloned().unwrap_or_default();
         Member {
-            peer_url: or_known(&self.peer_url, &known.peer_url),
-            client_url: or_known(&self.client_url, &known.client_url),
+            peer_url: first_set([&self.peer_url, &known.peer_url, &self.derived.peer_url]),
+            client_url: first_set([&self.client_url, &known.client_url, &self.derived.client_url]),
             ..known.clone()
         }
     }

@@ -1,9 +1,8 @@
 //! Backups as a member takes them, and their way back into a data directory or a file.
 
-use super::identity::{DataDir, Identity};
-use super::restore::{self, RestoreError, RestoreOptions};
+use super::restore::{Outcome, Plan, RestoreError, Source, Target};
 use crate::backup::{BackupError, Rebuilt, clusters, rebuild};
-use crate::env::{Clock as _, SystemClock, SystemEntropy, TaskSet};
+use crate::env::{Clock as _, SystemClock, TaskSet};
 use crate::machine::Machines;
 use crate::model::{Caller, Fault, KeyRange, KeyValue, RangeOp, Revision};
 use crate::storage::realdisk::RealDisk;
@@ -13,7 +12,7 @@ use std::sync::Arc;
 
 pub use crate::backup::{Catalog, Image, Moment, Place, Proof, Seal, Wanted, proof_of};
 
-/// For images that are read back or restored, below the data directory.
+/// For images that are read back, below the data directory.
 pub(super) const SCRATCH: &str = "backup";
 
 /// What became of it.
@@ -57,27 +56,21 @@ async fn built(wanted: &Wanted, scratch: &Path, tasks: &TaskSet) -> Result<Rebui
 /// # Errors
 /// If there is no such state in the backup, or the directory is not empty or cannot be written.
 pub async fn restore_into(wanted: &Wanted, dir: &Path, name: &str, tasks: &TaskSet) -> Result<Restored, RestoreError> {
-    restore::refuse_non_empty(dir)?;
-    let (is_new, scratch) = (!dir.exists(), dir.join(SCRATCH));
-    let built = built(wanted, &scratch, tasks).await;
-    if built.is_err() {
-        drop(std::fs::remove_dir_all(&scratch));
-        if is_new {
-            drop(std::fs::remove_dir(dir));
-        }
-    }
-    let Rebuilt { mut machines, cluster, moment } = built?;
-    let data = DataDir::open(dir)?;
-    let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).founding(&SystemEntropy) };
-    let options = RestoreOptions { name: name.to_owned() };
+    let Outcome { source, revision, keys, .. } = restore_backup(wanted, dir, Plan::new(name), tasks).await?;
+    Ok(Restored { cluster: source.cluster_id, moment: source.moment, revision, keys })
+}
+
+/// Makes a fresh data directory from a continuous backup.
+///
+/// # Errors
+/// As `restore_into`.
+pub async fn restore_backup(wanted: &Wanted, dir: &Path, plan: Plan, tasks: &TaskSet) -> Result<Outcome, RestoreError> {
+    let target = Target::create(dir)?;
+    let Rebuilt { machines, cluster, moment } = built(wanted, &target.scratch(), tasks).await?;
     let written = tasks.blocking(move || {
-        let planted = restore::write(&data, &identity, &options, &mut machines);
-        let planted = planted.map_err(|fault| RestoreError::writing(&fault))?;
-        let keys = machines.keys();
-        drop(machines);
-        drop(std::fs::remove_dir_all(&scratch));
-        data.save(&identity)?;
-        Ok(Restored { cluster, moment, revision: planted.meta.revision, keys })
+        let source = Source { moment, ..Source::new(cluster, &machines) };
+        target.mark_restored(&machines, &source, &plan)?;
+        target.write(machines, source, &plan)
     });
     written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
 }

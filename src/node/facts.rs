@@ -1,12 +1,12 @@
 //! What a scrape of the metrics asks this member.
 
 use crate::raft::Consensus;
-use crate::service::{BACKUP, CERTIFICATE, NAMESPACE_STOPPED, SNAPSHOT_FAILED, Service};
+use crate::service::{BACKUP, CERTIFICATE, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service};
 use crate::telemetry::member::{Facts, Followed};
 
 /// All that `Status::alarms` may tell.
-const ALARMS: [&str; 7] =
-    ["storage-full", "corrupt", "slow-disk", SNAPSHOT_FAILED, CERTIFICATE, BACKUP, NAMESPACE_STOPPED];
+const ALARMS: [&str; 8] =
+    ["storage-full", "corrupt", "slow-disk", SNAPSHOT_FAILED, CERTIFICATE, BACKUP, NAMESPACE_STOPPED, SPLIT_RESTORE];
 
 pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
     let status = service.status();

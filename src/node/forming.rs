@@ -9,15 +9,16 @@
 use super::asker::{Asker, Found, Heard};
 use super::config::Forming;
 use super::identity::{DataDir, Identity};
+use super::keys::Met;
+use super::progress::Progress;
 use super::reception::{Answer, Asked, Card, Question, Reception, Told};
+use super::restore_forming::{Place, find_place};
 use super::{NodeError, setting};
 use crate::raft::{Member, MemberId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const ASK_PAUSE: Duration = Duration::from_millis(200);
-/// How often a member that waits says for what.
-const SAY_EVERY: Duration = Duration::from_secs(5);
 
 /// What a member sets out with.
 #[derive(Debug)]
@@ -48,28 +49,6 @@ pub(super) async fn form(
     }
 }
 
-/// Says what is waited for, now and then.
-struct Progress<'a> {
-    asker: &'a Asker,
-    said: Option<Duration>,
-    last: String,
-}
-
-impl<'a> Progress<'a> {
-    fn new(asker: &'a Asker) -> Self {
-        Self { asker, said: None, last: String::new() }
-    }
-
-    fn say(&mut self, what: String) {
-        let now = self.asker.clock.monotonic();
-        let due = self.said.is_none_or(|said| now.saturating_sub(said) >= SAY_EVERY);
-        if due || what != self.last {
-            tracing::info!("{what}");
-            (self.said, self.last) = (Some(now), what);
-        }
-    }
-}
-
 async fn form_static(
     members: &[(String, String)],
     data: &DataDir,
@@ -82,11 +61,11 @@ async fn form_static(
     let first = others.first().filter(|(name, _)| *name < own.name);
     let mut progress = Progress::new(asker);
     if let Some((founder, url)) = first {
-        return wait_for_founder(founder, url, reception, asker).await;
+        return wait_for_founder(founder, url, members, reception, asker).await;
     }
     let mut found_others = BTreeMap::new();
     loop {
-        let mut missing = Vec::new();
+        let (mut missing, mut verdict) = (Vec::new(), Ok(()));
         for (name, url) in &others {
             if found_others.contains_key(name.as_str()) {
                 continue;
@@ -94,21 +73,32 @@ async fn form_static(
             match asker.describe(url, &own).await.and_then(|(found, _)| named(found, name)) {
                 Ok(found) => {
                     let card = &found.card;
-                    refuse_lost_disk(card, &reception.identity())?;
+                    if let Err(refusal) = refuse_lost_disk(card, &reception.identity()) {
+                        verdict = Err(refusal);
+                        continue;
+                    }
                     tracing::info!(member = %card.name, url = %url, "found a member of the new cluster");
                     found_others.insert(name.as_str(), found);
                 }
                 Err(why) => missing.push(format!("{name} ({why})")),
             }
         }
-        if missing.is_empty() {
+        if missing.is_empty() && verdict.is_ok() {
             break;
         }
-        progress.say(format!("waiting for {}", missing.join(", ")));
+        match find_place(members, reception, asker).await? {
+            Some(Place::Given { identity, met }) => return take_place(&identity, met, reception).await,
+            Some(Place::NotYet(why)) => progress.say(why),
+            None => progress.say(verdict.map(|()| format!("waiting for {}", missing.join(", ")))?),
+        }
         tokio::time::sleep(ASK_PAUSE).await;
     }
     let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
     found(data, reception, asker, cards).await
+}
+
+async fn take_place(place: &Identity, met: Met, reception: &Reception) -> Result<Formed, NodeError> {
+    Ok(Formed { identity: reception.joined(place.cluster_id, place.node_id, met).await?, members: None })
 }
 
 fn named(found: Found, name: &str) -> Result<Found, String> {
@@ -127,20 +117,30 @@ fn refuse_lost_disk(card: &Card, own: &Identity) -> Result<(), NodeError> {
     )))
 }
 
-async fn wait_for_founder(founder: &str, url: &str, reception: &Reception, asker: &Asker) -> Result<Formed, NodeError> {
+async fn wait_for_founder(
+    founder: &str,
+    url: &str,
+    members: &[(String, String)],
+    reception: &Reception,
+    asker: &Asker,
+) -> Result<Formed, NodeError> {
     let mut progress = Progress::new(asker);
     loop {
         if let Some(identity) = reception.adopted() {
             return Ok(Formed { identity, members: None });
         }
-        match asker.describe(url, &reception.card()).await {
-            // Between the question and the answer it may have adopted this member.
-            Ok((found, _)) if reception.adopted().is_none() => {
+        let described = asker.describe(url, &reception.card()).await;
+        // This comes second, so that a restored cluster that has just begun is not taken for a foreign one.
+        match (find_place(members, reception, asker).await?, described) {
+            // Between the question and the answer the founder may have adopted this member.
+            _ if reception.adopted().is_some() => {}
+            (Some(Place::Given { identity, met }), _) => return take_place(&identity, met, reception).await,
+            (Some(Place::NotYet(why)), _) => progress.say(why),
+            (None, Ok((found, _))) => {
                 refuse_lost_disk(&found.card, &reception.identity())?;
                 progress.say(format!("waiting for {founder} to found the cluster"));
             }
-            Ok(_) => {}
-            Err(why) => progress.say(format!("waiting for {founder} ({why})")),
+            (None, Err(why)) => progress.say(format!("waiting for {founder} ({why})")),
         }
         reception.wait_adopted(ASK_PAUSE).await;
     }

@@ -156,6 +156,23 @@ impl DataDir {
         write(&self.root, identity)
     }
 
+    /// Deletes the log and the snapshots, durably. The identity stays.
+    pub(super) fn discard_state(&self) -> Result<(), IdentityError> {
+        for dir in [self.wal(), self.snapshot()] {
+            let clear = || {
+                for entry in std::fs::read_dir(&dir)? {
+                    let entry = entry?;
+                    if entry.file_type()?.is_file() && entry.file_name() != FILE {
+                        std::fs::remove_file(entry.path())?;
+                    }
+                }
+                File::open(&dir)?.sync_all()
+            };
+            clear().map_err(io_error(format!("clear {}", dir.display())))?;
+        }
+        Ok(())
+    }
+
     fn is_empty(&self) -> Result<bool, IdentityError> {
         for dir in [self.wal(), self.snapshot()] {
             let entries = std::fs::read_dir(&dir).map_err(io_error(format!("list {}", dir.display())))?;

@@ -25,11 +25,14 @@ mod monitor;
 mod open_files;
 mod peer_port;
 mod privacy;
+mod progress;
 mod reception;
 pub mod recover;
 pub mod reload;
 pub mod rescue;
 pub mod restore;
+mod restore_forming;
+mod restore_mark;
 mod secret;
 mod signed;
 mod stores;
@@ -61,8 +64,9 @@ use forming::{Formed, form};
 use identity::{DataDir, Identity};
 use monitor::Monitor;
 use peer_port::PeerPort;
-use reception::{Pass, Reachable, Reception};
+use reception::{Pass, Reachable, Reception, RestoreState};
 use reload::Reread;
+use restore_mark::Mark;
 use secret::Secret;
 use signed::Lookup;
 use std::io;
@@ -186,6 +190,7 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let lookup = config.oidc.clone().map(|oidc| Lookup::new(oidc, &config.data_dir, clock.clone())).transpose()?;
     let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
     let backup_place = backup_place.map_err(|error| setting(format!("--backup-to {error}")))?;
+    let mark = Mark::load(&data)?;
     let identity = data.identity(&*entropy)?;
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
@@ -193,13 +198,6 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let supervisor = Supervisor::meet(&tasks).await;
     let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
     let disk = disk_stall(&config, &clock);
-    let stores = stores::open(&data, &clock, &metrics, &disk)?;
-    let lessor = Arc::new(Lessor::new(clock.clone()));
-    let (snapshots, backed_up) = (stores.snapshots.clone(), stores.snapshots.clone());
-    let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
-    if identity.bootstrapped && !has_log {
-        return Err(NodeError::LogLost);
-    }
     let key = keys::own(&config.data_dir)?;
     let peer_tls = PortTls::of_members(&config, key.clone(), clock.clone())?;
     let member_tls = match &peer_tls {
@@ -219,15 +217,26 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     };
     let at = Reachable {
         name: config.name.clone(),
-        peer_url: peer_port.url(&config),
+        peer_url: peer_port.url(&config, mark.as_ref().and_then(|mark| mark.voter_url(&config.name))),
         client_url: config.advertise_client.clone(),
     };
     let adoptable = !matches!(config.forming, Forming::Alone);
     let session = entropy.next_u64();
     let pass = Pass { key: key.clone(), secret, is_by_authority, clock: clock.clone(), session };
-    let reception = Reception::new(data.clone(), identity, at, pass, adoptable, tasks.clone());
+    let restore = RestoreState::new(mark, matches!(config.forming, Forming::Static(_)));
+    let reception = Reception::new(data.clone(), identity, at, pass, adoptable, restore, tasks.clone());
     let door = Door::new(reception.meeting(), member_tls.clone(), clock.clone(), metrics.peers.clone());
     let peers = peer_port.serve(door.clone(), &member_tls);
+    // This may change the log and the snapshots, so they are opened afterwards.
+    let settled = restore_forming::settle(&config.forming, &reception, &asker);
+    supervisor.patiently(lobby::beside(&listener, &tasks, settled)).await?;
+    let stores = stores::open(&data, &clock, &metrics, &disk)?;
+    let lessor = Arc::new(Lessor::new(clock.clone()));
+    let (snapshots, backed_up) = (stores.snapshots.clone(), stores.snapshots.clone());
+    let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
+    if reception.identity().bootstrapped && !has_log {
+        return Err(NodeError::LogLost);
+    }
     let formed = form(&config.forming, has_log, &data, &reception, &asker);
     let Formed { identity, members } = supervisor.patiently(lobby::beside(&listener, &tasks, formed)).await?;
     let transport = PeerTransport::new(settings, clock.clone(), entropy.clone());
@@ -266,7 +275,8 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     }
     door.open(me, met.acquaintances(), Arc::new(consensus.clone()));
     reception.open(consensus.clone());
-    let announced = addresses::announce(consensus.clone(), identity.clone(), Advertised::of(&config), asker);
+    let advertised = Advertised::new(&config, reception.card());
+    let announced = addresses::announce(consensus.clone(), identity.clone(), advertised, asker.clone());
     tasks.spawn_until_stop("own addresses", announced);
     let own = Incarnation::of_key(key.hash());
     tasks.spawn_until_stop("own key", keys::announce(consensus.clone(), identity.node_id, own));
@@ -329,6 +339,8 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
         };
         tasks.spawn_until_stop("backup", shipper.run());
     }
+    let split_watch = restore_forming::watch_for_split(reception.clone(), asker, consensus.clone(), service.clone());
+    tasks.spawn_until_stop("split watch", split_watch);
     let told = chronicle::run(consensus.clone(), service.clone(), config.election_timeout.max);
     tasks.spawn_until_stop("chronicle", told);
     tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics.clone(), audit.clone()));

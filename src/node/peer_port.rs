@@ -42,13 +42,13 @@ impl PeerPort {
         Ok(Self { bound })
     }
 
-    /// What other members are told; empty if they cannot come.
-    pub(super) fn url(&self, config: &Checked) -> String {
+    /// What other members are told; empty if they cannot come. `restored` is the URL that a restore gave this member.
+    pub(super) fn url(&self, config: &Checked, restored: Option<&String>) -> String {
         let own = match &config.forming {
             Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
             Forming::Alone | Forming::Expect { .. } | Forming::Join(_) => None,
         };
-        match (&self.bound, own) {
+        match (&self.bound, restored.or(own)) {
             (Err(_), _) => String::new(),
             (Ok(_), _) if !config.advertise_peer.is_empty() => config.advertise_peer.clone(),
             (Ok(_), Some(own)) => own.clone(),

@@ -10,8 +10,15 @@ use std::path::{Path, PathBuf};
 
 const OTHERS: u32 = 0o077;
 const DIRS: [&str; 4] = ["wal", "snapshot", "state", "tls"];
-const FILES: [&str; 6] =
-    ["IDENTITY", "IDENTITY.tmp", "LOCK", super::rescue::SOCKET, super::keys::KEY, super::keys::MET];
+const FILES: [&str; 7] = [
+    "IDENTITY",
+    "IDENTITY.tmp",
+    "LOCK",
+    super::rescue::SOCKET,
+    super::keys::KEY,
+    super::keys::MET,
+    super::restore_mark::FILE,
+];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 

@@ -1,6 +1,11 @@
 //! What members tell each other before they are in one cluster, and this member's answers.
 //!
-//! Invariants: the identity here is the one on disk; it is bound to a cluster once.
+//! Invariants: the identity here is the one on disk; it is bound to a cluster once. A restored member is bound only
+//! when it founds or joins.
+
+mod restored;
+
+pub(super) use restored::{Report, RestoreState, Stage};
 
 use super::NodeError;
 use super::identity::{DataDir, Identity};
@@ -64,14 +69,27 @@ pub(super) enum Question {
     Join(Card),
     /// Which process are you? Never asked without TLS.
     Session,
+    /// This is my part in a restore; what is yours?
+    Report(Report),
+    /// Give me my place in your restored cluster.
+    JoinRestored(Report),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Answer {
-    Card { card: Card, others: Vec<Card> },
+    Card {
+        card: Card,
+        others: Vec<Card>,
+    },
     Adopted,
-    Welcome { cluster_id: u64, node_id: MemberId },
+    Welcome {
+        cluster_id: u64,
+        node_id: MemberId,
+    },
     Session(u64),
+    Report(Report),
+    /// Another data directory has joined under that name.
+    NameTaken,
 }
 
 /// A question as it is put over TLS.
@@ -129,6 +147,7 @@ struct Inner {
     identity: watch::Sender<Identity>,
     pass: Pass,
     met: Mutex<BTreeMap<MemberId, Card>>,
+    restore: Mutex<RestoreState>,
     consensus: OnceLock<Consensus>,
 }
 
@@ -165,6 +184,7 @@ impl Reception {
         at: Reachable,
         pass: Pass,
         adoptable: bool,
+        restore: RestoreState,
         tasks: TaskSet,
     ) -> Self {
         let card = Card {
@@ -177,7 +197,8 @@ impl Reception {
             client_url: at.client_url,
         };
         let (identity, met) = (watch::Sender::new(identity), Mutex::new(BTreeMap::new()));
-        Self(Arc::new(Inner { data, tasks, card, adoptable, identity, pass, met, consensus: OnceLock::new() }))
+        let (restore, consensus) = (Mutex::new(restore), OnceLock::new());
+        Self(Arc::new(Inner { data, tasks, card, adoptable, identity, pass, met, restore, consensus }))
     }
 
     pub(super) fn identity(&self) -> Identity {
@@ -270,7 +291,7 @@ impl Reception {
         };
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
         let is_proven = secret.as_ref().is_some_and(|secret| secret.is_proven(asked.proof, key, own.hash()));
-        let forms = matches!(asked.question, Question::Describe(_) | Question::Adopt { .. });
+        let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
             return Err(format!("{} is given only to who has the same --cluster-secret-file", self.0.card.name));
         }
@@ -287,6 +308,11 @@ impl Reception {
 
     async fn answer(&self, asked: Asked, visitor: Visitor) -> Result<Told, String> {
         match asked.question {
+            Question::Describe(_) if matches!(self.report().stage, Stage::Waiting | Stage::Starting) => {
+                Err(format!("{} was restored from a backup, and does not serve yet", self.0.card.name))
+            }
+            Question::Report(other) => Ok(self.answer_report(&other, visitor)),
+            Question::JoinRestored(other) => self.welcome_restored(other, visitor).await,
             Question::Describe(card) => {
                 if self.0.adoptable && card.cluster_id == 0 {
                     self.meet(card);

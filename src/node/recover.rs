@@ -6,17 +6,16 @@
 //! nobody owns anything any more. The new cluster has identities of its own: members of the old one that
 //! come back cannot talk to it.
 
-use super::identity::{DataDir, Identity};
-use super::restore::{self, RestoreError, RestoreOptions};
+use super::identity::DataDir;
+use super::restore::{self, Outcome, Plan, RestoreError, Source, Target};
+use super::stores::with_log;
 use crate::env::SystemEntropy;
-use crate::machine::{Machines, Options};
+use crate::machine::Machines;
 use crate::model::{Fault, Revision};
-use crate::raft::replay;
-use crate::storage::blocks::{BlockOptions, BlockStore};
+use crate::raft::replay_with_restores;
+use crate::storage::blocks::BlockStore;
 use crate::storage::realdisk::RealDisk;
-use crate::storage::sled::SledEngine;
 use crate::storage::snapshot::SnapshotStore;
-use crate::storage::wal::{Wal, WalOptions};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -38,55 +37,48 @@ pub struct RecoverReport {
 /// # Errors
 /// If the old directory is in use, has no identity or is damaged, or the new one is not empty.
 pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverReport, RestoreError> {
-    restore::refuse_non_empty(into)?;
-    if !from.join("IDENTITY").exists() {
-        return Err(RestoreError::Io(format!("{} is no member's data directory: it has no IDENTITY", from.display())));
-    }
-    let old = DataDir::open(from)?;
-    let old_identity = old.identity(&SystemEntropy)?;
-    let data = DataDir::open(into)?;
-    let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).founding(&SystemEntropy) };
-    let engine = SledEngine::fresh(&data.state().join("restore")).map_err(|fault| RestoreError::writing(&fault))?;
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a member is recovered"));
-    let store =
-        BlockStore::new(Arc::new(engine), BlockOptions::new(told)).map_err(|fault| RestoreError::writing(&fault))?;
-    let mut machine = rebuilt(&old, Arc::new(store)).map_err(RestoreError::reading)?;
-    let Some(last) = machine.applied() else {
-        return Err(RestoreError::Io(format!("{} holds no log and no snapshot", from.display())));
-    };
-    let found_revision = machine.reader().view().revision();
-    let options = RestoreOptions { name: name.to_owned() };
-    let planted = restore::write(&data, &identity, &options, &mut machine);
-    let planted = planted.map_err(|fault| RestoreError::writing(&fault))?;
-    let keys = machine.reader().view().stats().keys;
-    data.save(&identity)?;
+    let Outcome { source, revision, keys, .. } = recover_member(from, into, &Plan::new(name))?;
     Ok(RecoverReport {
-        cluster_id: old_identity.cluster_id,
-        last_index: last.index,
-        last_term: last.term,
-        found_revision,
-        revision: planted.meta.revision,
+        cluster_id: source.cluster_id,
+        last_index: source.last.index,
+        last_term: source.last.term,
+        found_revision: source.moment.revision,
+        revision,
         keys,
     })
 }
 
-/// The state at the end of the member's log.
-fn rebuilt(old: &DataDir, store: Arc<BlockStore>) -> Result<Machines, Fault> {
-    let disk = Arc::new(RealDisk);
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a log is read"));
-    let opened = Wal::open(disk.clone(), WalOptions::new(old.wal(), told));
-    let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
-    let snapshots = SnapshotStore::open(disk, old.snapshot())?;
-    let machine_options = Options { value_cache_bytes: restore::VALUE_CACHE_BYTES, ..Options::default() };
+/// As `recover_offline`. The new member starts alone, whatever the plan's `initial_cluster` says.
+///
+/// # Errors
+/// As `recover_offline`.
+pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
+    let target = Target::create(into)?;
+    if !from.join("IDENTITY").exists() {
+        return Err(RestoreError::Io(format!("{} is no member's data directory: it has no IDENTITY", from.display())));
+    }
+    let old = DataDir::open(from)?;
+    let cluster_id = old.identity(&SystemEntropy)?.cluster_id;
+    let store = restore::open_store(target.open_engine()?)?;
+    let (state, source) = rebuild_state(&old, cluster_id, store).map_err(RestoreError::reading)?;
+    if state.applied().is_none() {
+        return Err(RestoreError::Io(format!("{} holds no log and no snapshot", from.display())));
+    }
+    target.write(state, source, plan)
+}
+
+/// Builds the state at the end of the member's log.
+fn rebuild_state(old: &DataDir, cluster_id: u64, store: Arc<BlockStore>) -> Result<(Machines, Source), Fault> {
+    let (snapshots, options) = (SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?, restore::machine_options());
     let found = snapshots.newest_verified()?;
     for damaged in &found.damaged {
         tracing::warn!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, passed over");
     }
-    let machine = match found.snapshot {
-        Some((_, reader)) => Machines::restore(store, &machine_options, reader),
-        None => Ok(Machines::new(store, &machine_options)),
+    let mut state = match found.snapshot {
+        Some((_, reader)) => Machines::restore(store, &options, reader)?,
+        None => Machines::new(store, &options),
     };
-    let result = machine.and_then(|mut machine| replay(&wal, &mut machine).map(|()| machine));
-    wal.close();
-    result
+    let stopped_at = with_log(old, |wal| replay_with_restores(wal, &snapshots, &options, &mut state))?;
+    let source = Source { stopped_at, ..Source::new(cluster_id, &state) };
+    Ok((state, source))
 }

@@ -1,32 +1,36 @@
-//! Turns a snapshot file into a fresh data directory that `serve` boots from.
+//! Turns a state into a fresh data directory that `serve` boots from. `snapshot restore`, `restore` and `recover` differ
+//! only in where they load that state from.
 //!
-//! The revision rises by `REVISION_BUMP` and everything older counts as compacted, so that whoever
-//! remembers a revision of the lost history is told so instead of waiting in it; leases, with their
-//! keys and claims, and idempotency records are dropped: nobody may own by a backup. The restored
-//! store is another cluster, with identities of its own: members of the old one cannot talk to it.
-//! Invariant: the identity is written last. A directory that was only half restored has none, and
-//! `serve` refuses it.
+//! The revision rises by at least `REVISION_BUMP` and everything older counts as compacted, so that a client that
+//! remembers a revision of the lost history is told so. The restored store is another cluster, with identities of its
+//! own: members of the old one cannot talk to it.
+//! Invariants: a restore that fails leaves nothing behind; the identity is written last, so `serve` refuses a directory
+//! whose restore was killed.
 
 use super::identity::{DataDir, Identity, IdentityError};
-use crate::env::{Clock as _, SystemClock, SystemEntropy};
-use crate::machine::{self, Machines};
-use crate::model::{Fault, Revision};
-use crate::raft::{Member, Seed, plant};
+use super::restore_mark::{self, Mark, Origin};
+use crate::backup::Moment;
+use crate::env::{Clock as _, SystemClock, SystemEntropy, moment};
+use crate::machine::{self, LeasePolicy, Machines};
+use crate::model::{Fault, LogPosition, Revision, codec};
+use crate::raft::{Member, Seed, plant_with};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
 use crate::storage::memory::MemoryEngine;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::sled::SledEngine;
-use crate::storage::snapshot::{SnapshotStore, SnapshotSummary, read_file, verify_file};
-use crate::storage::wal::{Wal, WalOptions};
-use std::path::Path;
+use crate::storage::snapshot::{SnapshotStore, read_file, verify_file};
+use sha2::{Digest, Sha256};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use thiserror::Error;
+
+pub use crate::machine::LeftOut;
 
 /// What an offline restore adds to the snapshot's revision.
 pub const REVISION_BUMP: Revision = 1_000_000_000;
 /// Values need not be at hand while an image is copied.
-pub(super) const VALUE_CACHE_BYTES: u64 = 16 << 20;
+const VALUE_CACHE_BYTES: u64 = 16 << 20;
 /// What `mkfs` leaves in the root of a volume is nobody's data.
 const LOST_AND_FOUND: &str = "lost+found";
 
@@ -34,6 +38,66 @@ const LOST_AND_FOUND: &str = "lost+found";
 pub struct RestoreOptions {
     /// The name of the member that will boot from the directory.
     pub name: String,
+}
+
+/// How a fresh data directory is to be made.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The name of the member that will boot from the directory.
+    pub name: String,
+    /// The voters of the new cluster, by name and peer URL. If there are none, the member may start alone.
+    pub initial_cluster: Vec<(String, String)>,
+    /// Directories with different tokens never form one cluster.
+    pub initial_cluster_token: String,
+    pub keep_leases: bool,
+    /// Added to the revision instead of `REVISION_BUMP`, if it is larger.
+    pub bump_revision: Revision,
+}
+
+impl Plan {
+    #[must_use]
+    pub fn new(name: &str) -> Self {
+        Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    fn bump(&self) -> Revision {
+        self.bump_revision.max(REVISION_BUMP)
+    }
+}
+
+/// What a fresh data directory was made from, and what it holds.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Outcome {
+    pub source: Source,
+    /// The revision of the new store.
+    pub revision: Revision,
+    /// Keys in all namespaces.
+    pub keys: u64,
+    pub left_out: LeftOut,
+}
+
+/// The state that was restored.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Source {
+    pub cluster_id: u64,
+    pub moment: Moment,
+    /// The last log entry in it.
+    pub last: LogPosition,
+    /// The size of the snapshot file. 0 for other sources.
+    pub file_bytes: u64,
+    /// The log entry at which `recover` had to stop, because it names a backup that never reached this member.
+    pub stopped_at: Option<u64>,
+}
+
+impl Source {
+    pub(super) fn new(cluster_id: u64, state: &Machines) -> Self {
+        let view = state.reader().view();
+        let moment = Moment { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
+        Self { cluster_id, moment, last: state.applied().unwrap_or_default(), file_bytes: 0, stopped_at: None }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -112,63 +176,120 @@ pub fn inspect(file: &Path) -> Result<SnapshotReport, RestoreError> {
 /// # Errors
 /// If the file is not a whole snapshot, or the directory is not empty or cannot be written.
 pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
-    refuse_non_empty(data_dir)?;
-    // All of it is verified before anything is written.
+    let Outcome { source, revision, keys, .. } = restore_file(file, data_dir, &Plan::new(&options.name))?;
+    Ok(RestoreReport { snapshot_revision: source.moment.revision, revision, keys, bytes: source.file_bytes })
+}
+
+/// Makes a fresh data directory from a snapshot file.
+///
+/// # Errors
+/// As `restore_offline`.
+pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
+    let target = Target::create(data_dir)?;
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::reading)?;
-    let data = DataDir::open(data_dir)?;
-    let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).founding(&SystemEntropy) };
-    let engine = SledEngine::fresh(&data.state().join("restore")).map_err(|fault| RestoreError::writing(&fault))?;
-    let mut machine = load(file, Arc::new(engine))?;
-    let planted = write(&data, &identity, options, &mut machine).map_err(|fault| RestoreError::writing(&fault))?;
-    let keys = machine.reader().view().stats().keys;
-    data.save(&identity)?;
-    Ok(RestoreReport {
-        snapshot_revision: summary.meta.revision,
-        revision: planted.meta.revision,
-        keys,
-        bytes: summary.file_bytes,
-    })
+    let state = load(file, target.open_engine()?)?;
+    let source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
+    target.mark_restored(&state, &source, plan)?;
+    target.write(state, source, plan)
 }
 
 fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
-    // Every fault is also answered to us, who are about to end anyway.
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a snapshot is read"));
-    let store = BlockStore::new(engine, BlockOptions::new(told)).map_err(|fault| RestoreError::writing(&fault))?;
-    let options = machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..machine::Options::default() };
     let blocks = read_file(&RealDisk, file).map_err(RestoreError::reading)?;
-    Machines::restore(Arc::new(store), &options, blocks).map_err(RestoreError::reading)
+    Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::reading)
 }
 
-pub(super) fn write(
-    data: &DataDir,
-    identity: &Identity,
-    options: &RestoreOptions,
-    machine: &mut Machines,
-) -> Result<SnapshotSummary, Fault> {
-    let disk = Arc::new(RealDisk);
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a log is begun"));
-    let (wal, _) = Wal::open(disk.clone(), WalOptions::new(data.wal(), told))
-        .map_err(|error| Fault::Invariant(error.to_string()))?;
-    let snapshots = SnapshotStore::open(disk, data.snapshot())?;
-    let seed = Seed {
-        cluster_id: identity.cluster_id,
-        id: identity.node_id,
-        member: Member {
-            name: options.name.clone(),
-            peer_url: String::new(),
-            client_url: String::new(),
-            incarnation: identity.incarnation.into(),
-        },
-        created_wall_ms: SystemClock::new().wall_ms(),
-        revision_bump: REVISION_BUMP,
-    };
-    let planted = plant(seed, machine, &wal, &snapshots);
-    wal.close();
-    planted
+pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a state is loaded"));
+    BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new).map_err(|fault| RestoreError::writing(&fault))
+}
+
+pub(super) fn machine_options() -> machine::Options {
+    machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..machine::Options::default() }
+}
+
+/// A data directory that is being made. Dropping it before `write` has succeeded removes what was written.
+pub(super) struct Target {
+    data: DataDir,
+    was_there: bool,
+    is_complete: bool,
+}
+
+impl Target {
+    pub(super) fn create(dir: &Path) -> Result<Self, RestoreError> {
+        refuse_non_empty(dir)?;
+        let was_there = dir.exists();
+        Ok(Self { data: DataDir::open(dir)?, was_there, is_complete: false })
+    }
+
+    /// A place for files that are needed only while the state is loaded.
+    pub(super) fn scratch(&self) -> PathBuf {
+        self.data.state().join("restore")
+    }
+
+    pub(super) fn open_engine(&self) -> Result<Arc<dyn Engine>, RestoreError> {
+        Ok(Arc::new(SledEngine::fresh(&self.scratch()).map_err(|fault| RestoreError::writing(&fault))?))
+    }
+
+    /// Has the member look for others that were restored in the same way before it serves.
+    pub(super) fn mark_restored(&self, state: &Machines, source: &Source, plan: &Plan) -> Result<(), RestoreError> {
+        let mut voters = plan.initial_cluster.clone();
+        voters.sort();
+        let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
+        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.bump());
+        let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::writing(&fault))?;
+        let Moment { revision, at_ms, .. } = source.moment;
+        let origin = Origin {
+            secret: Sha256::digest(described).into(),
+            label: format!("cluster {:x} at revision {revision} ({})", source.cluster_id, moment(at_ms)),
+            is_auth_enabled: state.reader().view().auth().0,
+            voters,
+        };
+        Mark::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))
+    }
+
+    pub(super) fn write(mut self, mut state: Machines, source: Source, plan: &Plan) -> Result<Outcome, RestoreError> {
+        let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).founding(&SystemEntropy) };
+        let policy = LeasePolicy::from_flag(plan.keep_leases);
+        let left_out = state.count_left_out(policy, None);
+        let seed = Seed {
+            cluster_id: identity.cluster_id,
+            id: identity.node_id,
+            member: Member { name: plan.name.clone(), incarnation: identity.incarnation.into(), ..Member::default() },
+            created_wall_ms: SystemClock::new().wall_ms(),
+            revision_bump: plan.bump(),
+        };
+        let planted = super::stores::with_log(&self.data, |wal| {
+            plant_with(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)
+        });
+        let revision = planted.map_err(|fault| RestoreError::writing(&fault))?.meta.revision;
+        self.data.save(&identity)?;
+        self.is_complete = true;
+        Ok(Outcome { source, revision, keys: state.keys(), left_out })
+    }
+}
+
+impl Drop for Target {
+    /// Errors are ignored: what stays behind only keeps the next restore from using this directory.
+    fn drop(&mut self) {
+        drop(std::fs::remove_dir_all(self.scratch()));
+        if self.is_complete {
+            return;
+        }
+        for dir in [self.data.wal(), self.data.snapshot(), self.data.state()] {
+            drop(std::fs::remove_dir_all(dir));
+        }
+        for file in [restore_mark::FILE, "LOCK"] {
+            drop(std::fs::remove_file(self.data.root.join(file)));
+        }
+        if !self.was_there {
+            drop(std::fs::remove_dir(&self.data.root));
+        }
+    }
 }
 
 /// A directory that is missing or empty may be written; anything else is somebody's data.
-pub(super) fn refuse_non_empty(data_dir: &Path) -> Result<(), RestoreError> {
+fn refuse_non_empty(data_dir: &Path) -> Result<(), RestoreError> {
     let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
     let entries = match std::fs::read_dir(data_dir) {
         Ok(entries) => entries,

@@ -23,6 +23,10 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
+    pub(super) fn from_digest(digest: [u8; 32]) -> Self {
+        Self(digest.to_vec())
+    }
+
     /// Without the white space around it, as editors leave it.
     pub(super) fn read(path: &Path) -> Result<Self, NodeError> {
         let wrong = |why: String| setting(format!("cluster-secret-file: {}: {why}", path.display()));

@@ -53,6 +53,17 @@ pub(super) fn open(
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
+/// Opens the log of a member that does not serve, for the time of one piece of work.
+pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a log is used offline"));
+    let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
+    let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
+    let result = work(&wal);
+    wal.close();
+    result
+}
+
 /// Every store gets a fresh engine: what an earlier run left in `state/` is wiped first.
 fn new_store(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
     let fatal = fatal::handler();

@@ -31,5 +31,6 @@ pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
 pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, plant, replay, replay_entry};
+pub(crate) use snapshots::seed::{plant_voters, plant_with, replay_with_restores};
 pub use state::applier::{Progress, Publisher};
 pub use state::restored::NewStore;

@@ -5,6 +5,7 @@
 //! sure that it leads.
 
 use super::{Context, Service};
+use crate::machine::LeasePolicy;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, Fault, LeaseId, NamespaceId, Revision, Why, codec};
 use crate::raft::LeaderHandler;
@@ -28,6 +29,8 @@ pub(super) enum Question {
     Watched(Vec<Bytes>),
     /// As the service of another namespace than the default one understands it.
     In { namespace: NamespaceId, question: Box<Question> },
+    /// As `Restore`, but the backup's leases are kept.
+    RestoreWithLeases([u8; 32]),
 }
 
 impl Question {
@@ -61,12 +64,8 @@ impl Service {
                     Question::KeepAlives(asked) => {
                         Ok(codec::encode(&service.keep_alive_together(&asked, timeout).await?)?.into())
                     }
-                    Question::Restore(digest) => {
-                        let wall_ms = service.inner.parts.clock.wall_ms();
-                        let revision =
-                            service.inner.parts.consensus.activate(digest, service.namespace_id(), wall_ms).await?;
-                        Ok(codec::encode(&revision)?.into())
-                    }
+                    Question::Restore(digest) => service.activate_here(LeasePolicy::Drop, digest).await,
+                    Question::RestoreWithLeases(digest) => service.activate_here(LeasePolicy::Keep, digest).await,
                     Question::Watched(_) => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                     Question::Left(ids) => {
                         let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease_left_ms(id)).collect();
@@ -100,8 +99,24 @@ impl Service {
         Ok(codec::decode("answer of the leader", &answer)?)
     }
 
-    pub(super) async fn activate(&self, context: &Context, digest: [u8; 32]) -> Result<Revision, Failure> {
-        self.ask(context.timeout, Question::Restore(digest)).await
+    pub(super) async fn activate(
+        &self,
+        context: &Context,
+        policy: LeasePolicy,
+        digest: [u8; 32],
+    ) -> Result<Revision, Failure> {
+        let question = match policy {
+            LeasePolicy::Drop => Question::Restore(digest),
+            LeasePolicy::Keep => Question::RestoreWithLeases(digest),
+        };
+        self.ask(context.timeout, question).await
+    }
+
+    async fn activate_here(&self, policy: LeasePolicy, digest: [u8; 32]) -> Result<Bytes, Failure> {
+        let parts = &self.inner.parts;
+        let revision =
+            parts.consensus.activate_with(policy, digest, self.namespace_id(), parts.clock.wall_ms()).await?;
+        Ok(codec::encode(&revision)?.into())
     }
 
     /// What the leader knows to be left of these leases; `None` for one that it does not know.

@@ -49,6 +49,7 @@ pub use past::{Point, RevertOp, RevertPlan, RevertReply};
 pub use queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use ratelimits::RateState;
 pub use restore::Upload;
+pub(crate) use restore::{RestoreFailure, RestoreOptions};
 pub use top::{PrefixSize, Top};
 pub use trial::{DryRun, KeyChange, Tried, TriedKey};
 pub use types::*;
@@ -91,6 +92,8 @@ pub const SLOW_DISK: &str = "slow-disk";
 pub const BACKUP: &str = "backup-behind";
 /// The alarm of a cluster in one of whose namespaces something was found broken: it is only read.
 pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
+/// The alarm of a cluster that has found a second one made from the same restore.
+pub(crate) const SPLIT_RESTORE: &str = "split-restore";
 
 /// Who this member is, as answers tell it.
 #[derive(Debug, Clone)]
@@ -152,6 +155,7 @@ struct Inner {
     started: Duration,
     disk_low: AtomicBool,
     backup_trouble: Mutex<Option<String>>,
+    is_split: AtomicBool,
     /// Voters that cannot be reached, while there is no quorum.
     missing: Mutex<Vec<String>>,
     disk_bytes: AtomicU64,
@@ -190,6 +194,7 @@ impl Service {
             started,
             disk_low: AtomicBool::new(false),
             backup_trouble: Mutex::new(None),
+            is_split: AtomicBool::new(false),
             missing: Mutex::default(),
             disk_bytes: AtomicU64::new(0),
             disk_space: Mutex::default(),
@@ -256,6 +261,7 @@ impl Service {
         };
         // Keeping more than there is asks for nothing; only an explicit revision can be wrong.
         if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
+            view.allows(&context.caller, &Command::Compact { revision })?;
             return Ok(self.answer(self.header_at(current), compacted, false));
         }
         let answer = self.propose(context, Command::Compact { revision }, None).await?;
@@ -391,6 +397,9 @@ impl Service {
 
     fn alarms(&self) -> Vec<&'static str> {
         let mut alarms = Vec::new();
+        if self.inner.is_split.load(Ordering::Relaxed) {
+            alarms.push(SPLIT_RESTORE);
+        }
         if self.newest().stats().is_full || self.inner.disk_low.load(Ordering::Relaxed) {
             alarms.push("storage-full");
         }
@@ -425,6 +434,10 @@ impl Service {
     #[must_use]
     pub fn missing(&self) -> Vec<String> {
         self.inner.missing.lock().clone()
+    }
+
+    pub(crate) fn set_split_alarm(&self, is_split: bool) {
+        self.inner.is_split.store(is_split, Ordering::Relaxed);
     }
 
     /// Told by who looks after the backups: what is wrong with them.

@@ -14,6 +14,7 @@ const ALARMS = /** @type {Record<string, string>} */ ({
   "slow-disk": "The log's disk does not answer. Another member leads meanwhile.",
   "snapshot-failed": "A snapshot could not be written; the log grows until one can. /readyz?verbose says why.",
   certificate: "A certificate ends soon, or a newer one could not be read.",
+  "split-restore": "One restore has made two clusters, and both take writes. Run tenure doctor.",
   "namespace-stopped": "Something in a namespace was found broken. It is only read until a backup is restored there.",
   "backup-behind": "The newest writes are not in the backup. /readyz?verbose says why.",
 });

@@ -49,6 +49,7 @@ mod released_flags;
 mod released_record;
 mod reload;
 mod rest;
+mod restoring;
 mod services;
 mod sessions;
 mod slow_readers;

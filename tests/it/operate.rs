@@ -60,7 +60,7 @@ async fn a_backup_takes_the_place_of_everything_on_all_members() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_staged_on_every_voter_changes_nothing_and_a_learner_fetches_it_later() {
+async fn what_cannot_be_staged_on_a_majority_changes_nothing_and_a_learner_fetches_it_later() {
     let mut cluster = Cluster::start(1, &[]).await;
     let learner = cluster.join().await;
     let first = cluster.client(0);
@@ -74,20 +74,23 @@ async fn what_cannot_be_staged_on_every_voter_changes_nothing_and_a_learner_fetc
     let client = cluster.client(learner);
     eventually("the learner has it too", LONG, async || client.get("kept").await.as_deref() == Some("old")).await;
     cluster.one_hash(&[0, learner]).await;
-    // As a voter, it must have it before anything is done.
+    // A majority of the voters must have it before anything is done.
     let promoted = first.answer("POST", &format!("/v1/cluster/members/n{}/promote", learner + 1), "").await;
     assert_eq!(promoted.status(), StatusCode::OK, "{}", promoted.text().await.unwrap());
     let third = cluster.join().await;
     let promoted = first.answer("POST", &format!("/v1/cluster/members/n{}/promote", third + 1), "").await;
     assert_eq!(promoted.status(), StatusCode::OK, "{}", promoted.text().await.unwrap());
     let leader = cluster.leader().await;
-    let lost = (leader + 1) % 3;
+    let lost = [(leader + 1) % 3, (leader + 2) % 3];
     assert_eq!(cluster.client(leader).put("kept", "newest").await, Outcome::Done);
-    cluster.kill(lost);
-    let refused = cluster.client(leader).send(RESTORE, backup).await;
+    lost.into_iter().for_each(|member| cluster.kill(member));
+    // Otherwise the check of authentication would fail first, for lack of a leader.
+    let refused = cluster.client(leader).send(&format!("{RESTORE}&without_auth=true"), backup).await;
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     let problem: Value = refused.json().await.unwrap();
     assert_eq!((&problem["code"], &problem["applied"]), (&"not-ready".into(), &"no".into()), "{problem}");
+    assert!(lost.iter().all(|member| problem["hint"].to_string().contains(&format!("n{}", member + 1))), "{problem}");
+    cluster.restart(lost[0]).await;
     assert_eq!(cluster.client(leader).get("kept").await.as_deref(), Some("newest"));
     cluster.stop().await;
 }

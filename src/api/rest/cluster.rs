@@ -203,7 +203,7 @@ fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>) -> Result<NewMember, P
 /// `http://HOST:PORT`.
 fn url(scalars: &mut Scalars<'_, '_>, name: &'static str) -> Result<Option<String>, Problem> {
     let Some(text) = scalars.text(name)? else { return Ok(None) };
-    if !text.strip_prefix("http://").is_some_and(is_host_and_port) {
+    if !text.strip_prefix("http://").or_else(|| text.strip_prefix("https://")).is_some_and(is_host_and_port) {
         let problem = format!("`{name}` is not a URL such as http://10.0.0.4:2380, without path or user");
         return Err(Problem::parameter(name, problem));
     }

@@ -12,7 +12,9 @@ use crate::api::status::Code;
 use crate::api::{ETCD_VERSION, receive};
 use crate::env::moment as wall_moment;
 use crate::net::tls::moment;
-use crate::service::{CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, SLOW_DISK};
+use crate::service::{
+    CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK,
+};
 use futures_util::stream::unfold;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -21,7 +23,7 @@ use std::time::Duration;
 
 const PLAIN: Names = Names { allowed: &[ALWAYS] };
 const COMPACT: Names = Names { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
-const RESTORE: Names = Names { allowed: &[NAMESPACE, &["confirm", "without_auth"], ALWAYS] };
+const RESTORE: Names = Names { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases"], ALWAYS] };
 const SNAPSHOT: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 const HASH: Names = Names { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: Names = Names { allowed: &[&["level", "for"], ALWAYS] };
@@ -193,7 +195,7 @@ pub(crate) async fn restore(call: &mut Call) -> Outcome {
     super::idempotency::refuse(call)?;
     let context = call.context(&query)?;
     call.body_is(&["application/octet-stream"])?;
-    let without_auth = query.flag("without_auth")?;
+    let options = RestoreOptions { without_auth: query.flag("without_auth")?, keep_leases: query.flag("keep_leases")? };
     let mut reader = Reader::new(call)?;
     let id = format!("{:016x}", call.service.header().cluster_id);
     let (whole, named) = match call.service.namespace() {
@@ -213,12 +215,31 @@ pub(crate) async fn restore(call: &mut Call) -> Outcome {
     while let Some(chunk) = reader.next(call).await? {
         upload = upload.write(chunk).await?;
     }
-    let answer = service.restore(&context, upload, without_auth).await?;
-    let mut json = Writer::with_capacity(48);
+    let answer = service.restore_with(&context, upload, options).await.map_err(explain_restore_failure)?;
+    let restored = answer.body;
+    let mut json = Writer::with_capacity(160);
     json.open();
-    json.int("revision", answer.body);
+    json.int("revision", restored.revision);
+    json.text("backup_time", &wall_moment(restored.backup_ms));
+    json.raw("left_out", serde_json::json!(restored.left_out).to_string().as_bytes());
+    json.name("missing_members");
+    json.open_list();
+    restored.missing.iter().for_each(|name| json.item_text(name));
+    json.close_list();
     json.close();
     call.json(StatusCode::OK, Some(answer.header), json)
+}
+
+fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) -> Problem {
+    let problem = Problem::from(failure);
+    if missing.is_empty() {
+        return problem;
+    }
+    problem.hint(format!(
+        "{} did not take it. Bring them back and check their disk space, or restore into fresh data directories with \
+         `tenure snapshot restore --data-dir`",
+        missing.join(", ")
+    ))
 }
 
 pub(crate) async fn snapshot(call: &mut Call) -> Outcome {

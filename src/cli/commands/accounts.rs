@@ -7,6 +7,7 @@ use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, duration_text, note};
 use crate::client::{Method, Request, encode_component};
+use crate::model::key::COMPACT_KEY;
 use serde_json::{Value, json};
 
 const USERS: &str = "/v1/users";
@@ -101,7 +102,8 @@ fn rules(set: &RoleSet) -> Vec<Value> {
     let claims = [("locks", &set.lock), ("semaphores", &set.semaphore), ("elections", &set.election)];
     let on_claims =
         claims.into_iter().flat_map(|(kind, all)| all.iter().map(move |name| json!({"actions": ["lock"], kind: name})));
-    on_keys.chain(on_claims).collect()
+    let compact = set.compact.then(|| json!({"actions": ["write"], "key": COMPACT_KEY}));
+    on_keys.chain(on_claims).chain(compact).collect()
 }
 
 /// In a few words: `read app/*`.
@@ -185,6 +187,7 @@ mod tests {
             lock: vec!["deploy*".to_owned()],
             semaphore: Vec::new(),
             election: Vec::new(),
+            compact: false,
         };
         let told: Vec<String> = rules(&set).iter().map(rule).collect();
         assert_eq!(told, ["read app/*", "read *", "read db/host", "write app*", "lock deploy*"]);

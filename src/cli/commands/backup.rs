@@ -6,10 +6,11 @@ use crate::cli::backup_args::RestoreTarget;
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Out};
 use crate::cli::progress::Progress;
-use crate::cli::session::Session;
+use crate::cli::session::{Session, note};
 use crate::client::{Body, Method, Request};
-use crate::node::restore::{RestoreError, RestoreOptions, inspect as inspect_file, restore_offline};
-use serde_json::json;
+use crate::env::moment;
+use crate::node::restore::{LeftOut, Outcome, RestoreError, inspect as inspect_file, restore_file};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
@@ -111,10 +112,21 @@ pub(in crate::cli) fn inspect(args: &SnapshotInspect, mode: Mode, out: &mut Out)
     out.flush()
 }
 
-/// Replaces what a running cluster holds.
+/// The answer to a restore. Members of 0.2.0 send only the revision.
+#[derive(Default, serde::Deserialize)]
+#[serde(default)]
+struct Replaced {
+    revision: i64,
+    backup_time: Option<String>,
+    left_out: LeftOut,
+    missing_members: Vec<String>,
+}
+
+/// Replaces what a running cluster holds. `shown` is the backup as the user named it.
 pub(in crate::cli) async fn restore_running(
     session: &mut Session,
     file: &Path,
+    shown: &str,
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
     let mode = session.mode.among(MODES)?;
@@ -122,6 +134,7 @@ pub(in crate::cli) async fn restore_running(
         .header("Content-Type", "application/octet-stream")
         .maybe("confirm", target.confirm.as_ref())
         .flag("without_auth", target.without_auth)
+        .flag("keep_leases", target.keep_leases)
         .streaming();
     if session.prints_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
@@ -138,38 +151,66 @@ pub(in crate::cli) async fn restore_running(
     if mode != Mode::Human {
         return session.out.json_as_sent(&answer.body);
     }
-    let result: serde_json::Value = answer.json()?;
-    session.out.line(format!("restored {}: revision {}", file.display(), result["revision"]))
+    let Replaced { revision, backup_time, left_out, missing_members } = answer.json()?;
+    session.out.line(format!("restored {shown}: revision {revision}"))?;
+    session.out.flush()?;
+    if let Some(time) = backup_time {
+        note_contents(&time, left_out);
+    }
+    if !missing_members.is_empty() {
+        note(&format!("not reached, and will catch up when back: {}", missing_members.join(", ")));
+    }
+    Ok(())
 }
 
 pub(in crate::cli) fn restore(
     file: &Path,
     data_dir: &Path,
-    name: String,
+    target: &RestoreTarget,
     mode: Mode,
     out: &mut Out,
 ) -> Result<(), CliError> {
     let mode = mode.among(MODES)?;
-    let options = RestoreOptions { name };
-    let report = restore_offline(file, data_dir, &options).map_err(failed)?;
-    if mode == Mode::Human {
-        out.lines(format!(
-            "restored {} keys into {}: revision {} (the backup's {}; older ones count as compacted)",
-            report.keys,
-            data_dir.display(),
-            report.revision,
-            report.snapshot_revision
-        ))?;
-    } else {
-        out.json(&json!({
-            "data_dir": data_dir.display().to_string(),
-            "keys": report.keys,
-            "bytes": report.bytes,
-            "revision": report.revision,
-            "snapshot_revision": report.snapshot_revision,
-        }))?;
+    let outcome = restore_file(file, data_dir, &target.to_plan()?).map_err(failed)?;
+    let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
+    let before = source.moment.revision;
+    let text = format!(
+        "restored {keys} keys into {dir}: revision {revision} (the backup's {before}; older ones count as compacted)"
+    );
+    let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
+    print_outcome(&outcome, text, fields, mode, out)
+}
+
+/// Prints a command's own text or JSON about a fresh data directory, and adds what all such commands report.
+pub(super) fn print_outcome(
+    outcome: &Outcome,
+    text: String,
+    mut fields: Value,
+    mode: Mode,
+    out: &mut Out,
+) -> Result<(), CliError> {
+    let time = moment(outcome.source.moment.at_ms);
+    if mode != Mode::Human {
+        (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
+        out.json(&fields)?;
+        return out.flush();
     }
-    out.flush()
+    out.line(text)?;
+    out.flush()?;
+    note_contents(&time, outcome.left_out);
+    Ok(())
+}
+
+fn note_contents(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
+    note(&format!("the last write in the restored state is from {time}"));
+    if leases > 0 {
+        note(&format!(
+            "left out: {keys} keys with a lease or TTL, and {leases} leases; --keep-leases brings them back"
+        ));
+    }
+    if claims > 0 {
+        note(&format!("left out: {claims} claims on locks, semaphores and elections, which are never restored"));
+    }
 }
 
 pub(super) fn failed(error: RestoreError) -> CliError {

@@ -1,19 +1,22 @@
 //! `recover`: a new cluster from what is left of one that lost its quorum, without a server.
 
+use super::backup::print_outcome;
 use crate::cli::args::Recover;
 use crate::cli::exit::{CliError, OTHER};
 use crate::cli::output::{Mode, Out};
 use crate::cli::session::note;
 use crate::client::quote;
-use crate::node::recover::recover_offline;
-use crate::node::restore::RestoreError;
+use crate::node::recover::recover_member;
+use crate::node::restore::{Outcome, Plan, RestoreError};
 use serde_json::json;
 
 const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
 
 pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Result<(), CliError> {
     let mode = mode.among(MODES)?;
-    let report = recover_offline(&args.data_dir, &args.into, &args.name).map_err(|error| {
+    let mut plan = Plan::new(&args.name);
+    plan.keep_leases = args.keep_leases;
+    let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(|error| {
         let hint = match error {
             RestoreError::NotEmpty { .. } => "name a directory that does not exist yet",
             RestoreError::BadSnapshot(_) => {
@@ -25,28 +28,29 @@ pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Resu
         };
         CliError::Failed { message: error.to_string(), hint: Some(hint.to_owned()), code: OTHER }
     })?;
-    if mode == Mode::Human {
-        out.lines(format!(
-            "recovered {} keys into {}: revision {} (found up to revision {}, log entry {} of term {})",
-            report.keys,
-            args.into.display(),
-            report.revision,
-            report.found_revision,
-            report.last_index,
-            report.last_term
-        ))?;
-    } else {
-        out.json(&json!({
-            "into": args.into.display().to_string(),
-            "former_cluster_id": format!("{:016x}", report.cluster_id),
-            "keys": report.keys,
-            "revision": report.revision,
-            "found_revision": report.found_revision,
-            "last_index": report.last_index,
-            "last_term": report.last_term,
-        }))?;
+    let (Outcome { source, revision, keys, .. }, into) = (&outcome, args.into.to_string_lossy());
+    let text = format!(
+        "recovered {keys} keys into {into}: revision {revision} (found up to revision {}, log entry {} of term {})",
+        source.moment.revision, source.last.index, source.last.term
+    );
+    let fields = json!({
+        "into": into,
+        "former_cluster_id": format!("{:016x}", source.cluster_id),
+        "keys": keys,
+        "revision": revision,
+        "found_revision": source.moment.revision,
+        "last_index": source.last.index,
+        "last_term": source.last.term,
+    });
+    print_outcome(&outcome, text, fields, mode, out)?;
+    if let Some(index) = source.stopped_at {
+        note(&format!(
+            "warning: log entry {index} restored a backup that never reached this member, so this is the state before \
+             that restore. Prefer another member, or that backup"
+        ));
     }
-    note("writes that only the lost members had are gone; leases, locks and idempotency keys are dropped");
+    let leases = if args.keep_leases { "" } else { "leases, " };
+    note(&format!("writes that only the lost members had are gone; {leases}locks and idempotency keys are dropped"));
     note(
         "of several members that are left, the one with the highest term, then entry, has the most: compare before you go on",
     );

@@ -1,16 +1,18 @@
 //! `restore` and `backup`: what members keep at `--backup-to`, and its way back.
 
-use super::backup::{failed, restore_running};
+use super::backup::{failed, print_outcome, restore_running};
 use super::restore_keys::{self, Done};
 use crate::cli::args::Global;
-use crate::cli::backup_args::{Backups, Restore};
+use crate::cli::backup_args::{Backups, Restore, cluster_id};
 use crate::cli::exit::{CliError, OTHER};
 use crate::cli::output::{Mode, Out};
 use crate::cli::session::{Session, note};
-use crate::env::{TaskSet, moment};
+use crate::client::{Method, Request};
+use crate::env::{Clock as _, SystemClock, TaskSet, moment};
 use crate::node::backups::{
-    Catalog, Image, Place, Restored, Wanted, catalogs, keys_of, proof_of, restore_into, restore_to_file,
+    Catalog, Image, Place, Wanted, catalogs, keys_of, proof_of, restore_backup, restore_to_file,
 };
+use crate::node::restore::Outcome;
 use serde_json::{Value, json};
 
 const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
@@ -101,7 +103,7 @@ impl Line {
     }
 }
 
-fn wanted(args: &Restore, global: &Global) -> Result<Wanted, CliError> {
+async fn choose_backup(args: &Restore, global: &Global) -> Result<Wanted, CliError> {
     let at_ms = match &args.at {
         None => None,
         Some(when) if when.revision().is_some() => {
@@ -110,43 +112,52 @@ fn wanted(args: &Restore, global: &Global) -> Result<Wanted, CliError> {
         }
         Some(when) => crate::env::parse_moment(&when.to_string()),
     };
+    if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
+        note(&format!("warning: --at {} is in the future, so you get the newest state", moment(at_ms)));
+    }
     Ok(Wanted {
         place: Place::open(&args.backups.from).map_err(|error| failed(error.into()))?,
         key_file: args.backups.backup_key_file.clone(),
-        cluster: args.cluster,
+        cluster: match args.cluster {
+            None => choose_running_cluster(&args.backups.from, global).await?,
+            chosen => chosen,
+        },
         at_ms,
         namespace: global.namespace.clone(),
     })
 }
 
-fn told(restored: &Restored, into: &str, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let Restored { cluster, moment: at, revision, keys } = restored;
-    if mode != Mode::Human {
-        out.json(&json!({
-            "into": into,
-            "cluster": format!("{cluster:016x}"),
-            "keys": keys,
-            "revision": revision,
-            "backup_revision": at.revision,
-            "backup_time": moment(at.at_ms),
-        }))?;
-        return out.flush();
+/// Returns the running cluster's id if it is one of several that have backups in this place.
+async fn choose_running_cluster(from: &str, global: &Global) -> Result<Option<u64>, CliError> {
+    let (_, found) = catalogs(from).await.map_err(failed)?;
+    if found.len() < 2 {
+        return Ok(None);
     }
-    out.lines(format!(
-        "restored {keys} keys into {into}: as of {}, revision {revision} (then {})",
-        moment(at.at_ms),
-        at.revision
-    ))?;
-    out.flush()
+    let chosen = fetch_cluster_id(global).await.filter(|running| found.iter().any(|(id, _)| id == running));
+    if let Some(id) = chosen {
+        note(&format!("using the backups of the running cluster {id:x}; --cluster chooses those of another"));
+    }
+    Ok(chosen)
+}
+
+async fn fetch_cluster_id(global: &Global) -> Option<u64> {
+    let answer = Session::open(global).ok()?.send(&Request::new(Method::Get, "/v1/status")).await.ok()?;
+    cluster_id(answer.json::<Value>().ok()?["cluster_id"].as_str()?).ok()
 }
 
 /// Into a fresh data directory.
 pub(in crate::cli) async fn restore(args: &Restore, global: &Global, out: &mut Out) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().among(MODES)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is missing".to_owned())) };
-    let tasks = TaskSet::new();
-    let restored = restore_into(&wanted(args, global)?, dir, &args.target.name, &tasks).await.map_err(failed)?;
-    told(&restored, &dir.display().to_string(), mode, out)
+    let (plan, wanted) = (args.target.to_plan()?, choose_backup(args, global).await?);
+    let outcome = restore_backup(&wanted, dir, plan, &TaskSet::new()).await.map_err(failed)?;
+    let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
+    let (time, before) = (moment(source.moment.at_ms), source.moment.revision);
+    let text = format!("restored {keys} keys into {into}: as of {time}, revision {revision} (then {before})");
+    let cluster = format!("{:016x}", source.cluster_id);
+    let fields =
+        json!({ "into": into, "cluster": cluster, "keys": keys, "revision": revision, "backup_revision": before });
+    print_outcome(&outcome, text, fields, mode, out)
 }
 
 /// In the place of what a running cluster holds.
@@ -159,8 +170,9 @@ pub(in crate::cli) async fn restore_to_cluster(
     let mode = session.mode.among(MODES)?;
     let (dir, tasks) = (std::env::temp_dir().join(format!("tenure-restore-{}", std::process::id())), TaskSet::new());
     let _gone = Gone(dir.clone());
+    let wanted = choose_backup(args, global).await?;
     if let Some(prefix) = &args.prefix {
-        let (keys, at) = keys_of(&wanted(args, global)?, &prefix.0, &dir, &tasks).await.map_err(failed)?;
+        let (keys, at) = keys_of(&wanted, &prefix.0, &dir, &tasks).await.map_err(failed)?;
         let Done { written, deleted, left_alone } = restore_keys::restore(session, &prefix.0, keys).await?;
         let at = moment(at.at_ms);
         if mode != Mode::Human {
@@ -171,9 +183,9 @@ pub(in crate::cli) async fn restore_to_cluster(
             if left_alone > 0 { format!(", {left_alone} left alone that hang on leases") } else { String::new() };
         return session.out.line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
     }
-    let (file, restored) = restore_to_file(&wanted(args, global)?, &dir, &tasks).await.map_err(failed)?;
+    let (file, restored) = restore_to_file(&wanted, &dir, &tasks).await.map_err(failed)?;
     note(&format!("the backup as of {} is built: {} keys", moment(restored.moment.at_ms), restored.keys));
-    restore_running(session, &file, &args.target).await
+    restore_running(session, &file, &args.backups.from, &args.target).await
 }
 
 /// Takes a directory away when it is dropped.

@@ -5,7 +5,10 @@ use super::work::Work;
 use super::write::Write;
 use crate::machine::read::authority::Authorized;
 use crate::machine::state::index::KeyRecord;
+use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::stop::Stop;
+use crate::model::key::REVISION_KEY;
+use crate::model::limits::REVISION_JUMP_MAX;
 use crate::model::{DeleteReason, KeyValue, LeaseChoice, Op, OpReply, PutOp, Rejection};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -41,7 +44,28 @@ impl Work<'_> {
         old.map(|old| self.source().key_value(old, old.head.place(), false)).transpose()
     }
 
+    /// Moves this transaction ahead to the revision that `value` names, unless it has written something already.
+    fn jump_to_revision(&mut self, value: &[u8]) -> Result<(), Rejection> {
+        let numbers = &mut self.machine.root.numbers;
+        let can_jump = numbers.feature_level >= FEATURE_LEVEL_0_3 && self.former.is_empty();
+        let wanted = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+        let Some(wanted) = wanted.filter(|wanted| can_jump && *wanted > self.main) else { return Ok(()) };
+        if wanted > REVISION_JUMP_MAX {
+            let problem = format!("the revision can be raised to {REVISION_JUMP_MAX} at most");
+            return Err(Rejection::Invalid { field: "value".to_owned(), problem });
+        }
+        // Without history to keep, the skipped revisions count as compacted. Clients that hold one then list again.
+        if self.machine.root.timeline.is_empty() {
+            numbers.compacted = wanted;
+        }
+        self.main = wanted;
+        Ok(())
+    }
+
     fn put(&mut self, put: &PutOp) -> Result<OpReply, Stop> {
+        if put.key == REVISION_KEY {
+            self.jump_to_revision(&put.value)?;
+        }
         let indexed = self.indexed(&put.key);
         let old = live(indexed.as_ref());
         if put.lease == LeaseChoice::KeepOfExisting && old.is_none() {

@@ -51,6 +51,8 @@ pub(super) const LIMITS: u8 = 14;
 pub(super) const NAMESPACE: u8 = 15;
 /// A namespace that is only read.
 pub(super) const STOPPED: u8 = 16;
+/// The highest revision of any deleted namespace.
+pub(super) const REVISION_FLOOR: u8 = 17;
 
 /// Blocks aim at this many bytes; one huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -192,6 +194,9 @@ impl Image {
         }
         if let Some(namespaces) = root.namespaces.portable() {
             emit(&block(NAMESPACES, &namespaces)?)?;
+        }
+        if root.namespaces.revision_floor() != 0 {
+            emit(&block(REVISION_FLOOR, &root.namespaces.revision_floor())?)?;
         }
         let leases = table(LEASES, leases, PortableLease::size, emit)?;
         let owners = root.leases.owners().map(|(id, user)| (id, user.to_string()));

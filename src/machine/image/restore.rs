@@ -7,7 +7,7 @@
 use super::file::Places;
 use crate::machine::image::{
     ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, END, End, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, NAMESPACE,
-    NAMESPACES, OWNERS, PortableLease, RECORDS, STEPS, STOPPED, VALUE_LIMIT,
+    NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STEPS, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
@@ -186,6 +186,11 @@ impl Restore {
             NAMESPACES => {
                 let table = codec::decode("the image's namespaces", &content)?;
                 self.root.namespaces.restore(table, &mut self.root.sum).map_err(corrupt)
+            }
+            REVISION_FLOOR => {
+                let floor = codec::decode("the image's revision floor", &content)?;
+                self.root.namespaces.raise_revision_floor(floor, &mut self.root.sum);
+                Ok(())
             }
             ATTACHMENTS => self.attachments(codec::decode("the image's attachments", &content)?),
             IDEMPOTENCY => codec::decode::<Vec<Portable>>("the image's idempotency records", &content)?

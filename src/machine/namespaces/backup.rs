@@ -5,6 +5,7 @@ use crate::machine::apply::{Applied, Outcome};
 use crate::machine::image::Image;
 use crate::machine::image::restore::Restored;
 use crate::machine::read::Reader;
+use crate::machine::renew::{LeasePolicy, LeftOut};
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
@@ -43,6 +44,10 @@ impl Machines {
     /// As there.
     pub fn succeed(&mut self, backup: Self, at: LogPosition, batch: &Batch) -> Result<AppliedAll, Fault> {
         let Self { mut root, others: mut of_backup, .. } = backup;
+        let dropped = self.root.root.namespaces.iter().filter(|(name, _)| root.root.namespaces.find(name).is_none());
+        let revisions = dropped.filter_map(|(_, id)| Some(self.others.get(&id)?.machine.root.numbers.revision));
+        let highest = revisions.fold(root.root.namespaces.revision_floor(), Ord::max);
+        self.root.retire_revisions(highest);
         // Before anybody can read it: by the backup's numbers other namespaces may be known here.
         let theirs = std::mem::replace(&mut root.root.namespaces, self.root.root.namespaces.clone());
         let Root { namespaces, sum, .. } = &mut root.root;
@@ -111,6 +116,24 @@ impl Machines {
         let outcomes = vec![Outcome { result, replayed: false }];
         let applied = Applied { outcomes, events: Vec::new(), leases, revision: self.root.root.numbers.revision };
         Ok(AppliedAll { applied, elsewhere, ended })
+    }
+
+    /// Counts what a restore of this backup leaves out: in all namespaces, or in the one that is restored.
+    pub(crate) fn count_left_out(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
+        let mut total = LeftOut::default();
+        match namespace.and_then(|name| self.others.get(&self.root.root.namespaces.find(name)?)) {
+            Some(space) => space.machine.add_left_out(policy, &mut total),
+            None => {
+                self.root.add_left_out(policy, &mut total);
+                self.others.values().for_each(|space| space.machine.add_left_out(policy, &mut total));
+            }
+        }
+        total
+    }
+
+    /// The salted hash of root's password. No API but a backup reveals it.
+    pub(crate) fn root_password_hash(&self) -> Option<&str> {
+        Some(self.root.root.auth.user("root")?.password.as_ref()?.as_str())
     }
 
     /// Whether a namespace of this name could go on with this backup.

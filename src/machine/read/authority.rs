@@ -6,7 +6,7 @@
 //! they are then, so no right outlives its revocation.
 
 use crate::machine::state::auth::User;
-use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
+use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
 use crate::model::{
     AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId,
@@ -73,6 +73,11 @@ pub(crate) enum Opened<'a> {
 /// Whatever can be asked for: it knows all the rights it needs.
 pub trait Request {
     fn needs(&self, need: &mut dyn FnMut(Need));
+
+    /// Whether the right to compact stands in for `Need::Administer` in this request.
+    fn is_compaction(&self) -> bool {
+        false
+    }
 }
 
 /// By what a request is decided: the tables of the namespace that it is for, and the cluster's, whose root may do
@@ -133,7 +138,10 @@ impl<'a> Tables<'a> {
         if user.is_root() {
             return Ok(Authorized(request));
         }
-        all(request, &|need| has(self.own, (name, user), need))
+        let may_compact = request.is_compaction()
+            && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3
+            && self.own.auth.lets_compact(user);
+        all(request, &|need| (may_compact && *need == Need::Administer) || has(self.own, (name, user), need))
     }
 
     fn user(self, name: &str, auth_revision: i64) -> Result<&'a User, AuthRefusal> {
@@ -201,6 +209,13 @@ pub(super) fn has(root: &Root, (name, user): (&str, &User), need: &Need) -> bool
 }
 
 impl Request for Command {
+    fn is_compaction(&self) -> bool {
+        match self {
+            Self::Fenced { command, .. } => command.is_compaction(),
+            command => matches!(command, Self::Compact { .. }),
+        }
+    }
+
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         match self {
             Self::Txn(txn) => txn.needs(need),

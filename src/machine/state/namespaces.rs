@@ -4,7 +4,7 @@
 //! those of releases without namespaces. It must not know what is in them.
 
 use super::hash::{Kind, Part, Sum};
-use crate::model::{NamespaceId, Rejection, failure::TooMany, limits};
+use crate::model::{NamespaceId, Rejection, Revision, failure::TooMany, limits};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -20,6 +20,8 @@ pub(crate) struct Namespaces {
     hosts: OrdMap<NamespaceId, BTreeSet<Arc<str>>>,
     /// The number that was given last.
     last: NamespaceId,
+    /// The highest revision of any deleted namespace, or 0. New namespaces start above it.
+    revision_floor: Revision,
 }
 
 /// As an image carries it.
@@ -43,7 +45,21 @@ fn hash_of_given(last: NamespaceId) -> u128 {
     if last == 0 { 0 } else { hash_of("", last) }
 }
 
+fn hash_floor(floor: Revision) -> u128 {
+    if floor == 0 { 0 } else { Part::new(Kind::Namespace).number(floor).finish() }
+}
+
 impl Namespaces {
+    pub(crate) fn revision_floor(&self) -> Revision {
+        self.revision_floor
+    }
+
+    pub(crate) fn raise_revision_floor(&mut self, revision: Revision, sum: &mut Sum) {
+        sum.remove(hash_floor(self.revision_floor));
+        self.revision_floor = self.revision_floor.max(revision);
+        sum.add(hash_floor(self.revision_floor));
+    }
+
     pub(crate) fn find(&self, name: &str) -> Option<NamespaceId> {
         self.by_name.get(name).copied()
     }
@@ -194,6 +210,6 @@ impl Namespaces {
     pub(crate) fn hash(&self) -> u128 {
         let names = self.iter().map(|(name, id)| hash_of(name, id));
         let hosts = self.by_host.iter().map(|(host, id)| hash_of_host(host, *id));
-        names.chain(hosts).fold(hash_of_given(self.last), u128::wrapping_add)
+        names.chain(hosts).chain([hash_floor(self.revision_floor)]).fold(hash_of_given(self.last), u128::wrapping_add)
     }
 }

@@ -10,7 +10,7 @@ pub const AUTH_FEATURE_LEVEL: u32 = 2;
 /// From this level on leases belong to the user they were granted to, values have a limit, and there are named tokens,
 /// ready roles, and changes of users and roles that are made together.
 pub const OWNERS_FEATURE_LEVEL: u32 = 3;
-/// The level of release 0.3. From here on a rate limit remembers when and at which rate it was last used.
+/// The level of release 0.3. ARCHITECTURE.md lists what it changes.
 pub(crate) const FEATURE_LEVEL_0_3: u32 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -44,6 +44,11 @@ impl Timeline {
         self.bytes
     }
 
+    /// Whether nothing was ever written, or all of it has been compacted.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.buckets.is_empty()
+    }
+
     /// `by_size`: buckets have a largest size, too, as they have from the feature level of owners on.
     pub(crate) fn add(&mut self, revision: Revision, now_ms: u64, bytes: u64, by_size: bool) {
         self.bytes += bytes;

@@ -480,3 +480,27 @@ fn a_broken_namespace_is_only_read_and_the_others_go_on() {
     assert_eq!((view(&world).is_stopped(), view(&world).stats().keys), (false, 1));
     assert_eq!(results(world.apply_to_all(vec![put_in(a, &["z"])])), [true]);
 }
+
+#[test]
+fn from_level_4_on_a_namespace_starts_above_every_deleted_one() {
+    fn create_and_write(world: &mut World) -> (NamespaceId, i64) {
+        let create = NamespaceCommand::Create { name: "team".into(), limits: LIMITS, hosts: Vec::new() };
+        world.apply_to_all(vec![system(Command::Namespace(create))]);
+        let id = world.all.reader().view().namespace("team").unwrap();
+        let write = super::support::txn(Vec::new(), vec![super::support::put("k", "v")], Vec::new());
+        world.apply_to_all(vec![system(Command::Txn(write).within(id))]);
+        (id, world.all.readers().of(id).unwrap().view().revision())
+    }
+    for (level, expected) in [(3, [2, 2, 2]), (4, [2, 4, 6])] {
+        let mut world = World::new(Options::default());
+        world.apply(vec![system(Command::RaiseFeatureLevel { level })]);
+        let without_namespaces = world.backup();
+        let (id, first) = create_and_write(&mut world);
+        world.apply_to_all(vec![system(Command::Namespace(NamespaceCommand::Delete { id }))]);
+        world.restart();
+        let (_, after_delete) = create_and_write(&mut world);
+        world.succeed(&without_namespaces);
+        world.restart();
+        assert_eq!([first, after_delete, create_and_write(&mut world).1], expected);
+    }
+}

@@ -1,7 +1,12 @@
 //! What a renewed state keeps and what it drops.
 
 use super::support::*;
-use crate::model::{Caller, Command, Failure, KeyRange, LeaseChoice, LogPosition, RangeOp, Rejection, Revision, Txn};
+use crate::machine::LeasePolicy;
+use crate::model::key::REVISION_KEY;
+use crate::model::{
+    Caller, Command, Failure, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection,
+    Revision, Txn,
+};
 use bytes::Bytes;
 
 const BUMP: Revision = 1_000_000_000;
@@ -65,4 +70,31 @@ fn an_empty_store_can_be_renewed_and_an_exhausted_one_is_refused() {
     let mut rig = Rig::new();
     assert_eq!(rig.machine.renew(BUMP, BEGINNING, Bytes::new()).unwrap(), 1 + BUMP);
     assert!(rig.machine.renew(Revision::MAX - 5, BEGINNING, Bytes::new()).is_err());
+}
+
+#[test]
+fn kept_leases_restart_with_their_full_ttl_and_without_claims() {
+    let mut rig = used();
+    let start = LeaseStart { id: 5, generation: rig.machine.root.leases.get(5).unwrap().generation };
+    let leases = vec![LeaseRemaining { start, remaining_ms: 7 }];
+    rig.command(Command::LeaseCheckpoint { term: rig.machine.term, leases }).unwrap();
+    let leased = rig.range(&RangeOp::newest(KeyRange::all())).kvs;
+    rig.machine.renew_with(LeasePolicy::Keep, BUMP, BEGINNING, Bytes::new()).unwrap();
+    let rig = rig.restored();
+    assert_eq!(rig.range(&RangeOp::newest(KeyRange::all())).kvs, leased);
+    assert!(rig.range(&RangeOp::newest(KeyRange::prefix("_tenure/"))).kvs.is_empty());
+    let lease = rig.machine.root.leases.get(5).unwrap();
+    assert_eq!((lease.ttl_ms, lease.remaining_ms), (10_000, None));
+}
+
+#[test]
+fn the_revision_jumps_only_ahead_and_only_from_level_4_on() {
+    let mut rig = Rig::new();
+    assert_eq!(rig.put(REVISION_KEY, "1000"), 2);
+    rig.command(Command::RaiseFeatureLevel { level: 4 }).unwrap();
+    assert!(rig.ops(vec![put(REVISION_KEY, "900"), put_with("a", "", LeaseChoice::Attach(404))]).is_err());
+    assert!(rig.ops(vec![put(REVISION_KEY, &Revision::MAX.to_string())]).is_err());
+    assert_eq!(["x", "1000", "500"].map(|value| rig.put(REVISION_KEY, value)), [3, 1000, 1001]);
+    let in_the_gap = RangeOp { revision: 700, ..RangeOp::newest(single(REVISION_KEY)) };
+    assert_eq!(rig.restored().range(&in_the_gap).kvs[0].value, "x");
 }

@@ -102,9 +102,9 @@ pub(super) fn client_url(text: &str) -> Result<String, String> {
     url(&plain).map(|_| text.to_owned())
 }
 
-/// A peer's URL: as `url`, with a port.
+/// A peer's URL, with a port. Members speak TLS to each other whether it says `http` or `https`.
 pub(super) fn peer_url(text: &str) -> Result<String, String> {
-    let parsed = url(text)?;
+    let parsed = client_url(text)?;
     let port = parsed.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
     match port {
         Some(Ok(port)) if port > 0 => Ok(parsed),
@@ -124,7 +124,7 @@ pub(super) fn peer_urls(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// `n1=http://10.0.0.1:2380,n2=…`, each name and each URL once.
-pub(super) fn initial_cluster(text: &str) -> Result<Vec<(String, String)>, String> {
+pub fn initial_cluster(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut members: Vec<(String, String)> = Vec::new();
     for member in text.split(',').map(str::trim).filter(|member| !member.is_empty()) {
         let expected = || format!("{member:?} is not NAME=URL such as n1=http://10.0.0.1:2380");

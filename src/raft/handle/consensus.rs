@@ -211,12 +211,22 @@ impl Consensus {
                 fatal: fatal.clone(),
             },
         ));
-        let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
         let directory = Directory::default();
         let network = Network::new(transport.clone(), directory.clone(), log.clone(), metrics.peers.clone());
-        let raft = Raft::new(options.id, raft_config, network, log.clone(), state_machine)
-            .await
-            .map_err(|error| Fault::Invariant(format!("raft did not start: {error}")))?;
+        let start_raft = || {
+            let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
+            Raft::new(options.id, raft_config.clone(), network.clone(), log.clone(), state_machine)
+        };
+        let raft = tokio::select! {
+            biased;
+            raft = start_raft() => raft,
+            // A committed entry names a backup that only other members have. They can be asked once Raft runs.
+            () = snapshots.wait_for_missing_backup() => {
+                log.forget_committed();
+                start_raft().await
+            }
+        };
+        let raft = raft.map_err(|error| Fault::Invariant(format!("raft did not start: {error}")))?;
         directory.open(raft.server_metrics());
         let heard = Heard::new(clock.clone(), LEADER_SILENCE * options.election_max);
         let (id, applying) = (options.id, applier.clone());

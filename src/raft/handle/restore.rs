@@ -1,11 +1,12 @@
 //! A backup put in the place of a running cluster's state.
 //!
-//! Its file is staged on every voter, and loaded there for trial, under its digest; then one log entry that
+//! Its file is staged on the members that answer, and loaded there for trial, under its digest; then one log entry that
 //! names the digest activates it: each member, as it applies that entry, goes on with the backup's state.
 //! A member that applies the entry without having the file asks the others for it, and waits. Invariants:
-//! what does not load on every voter is not activated; a staged file stays for as long as the entry may
-//! be applied again at a restart.
+//! a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged file stays
+//! for as long as its entry is in the log.
 
+use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Caller, Command, Failure, Fault, NamespaceId, Outcome, Proposal, Rejection, Reply, Revision, Why, codec,
@@ -15,6 +16,7 @@ use crate::raft::link::offer;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{LogBatch, MemberId};
+use crate::raft::snapshots::seed::find_restores;
 use crate::raft::snapshots::staging::ASK_PAUSE;
 use crate::raft::snapshots::stored::Stored;
 use crate::raft::state::restored::Digest;
@@ -27,6 +29,9 @@ use std::time::Duration;
 const STAGE: Duration = Duration::from_secs(600);
 /// A state that was loaded for trial and not activated in this time is dropped; its file stays.
 const PREPARED: Duration = Duration::from_secs(120);
+
+/// A member that does not answer in this time is not sent the backup.
+const REACH: Duration = Duration::from_secs(5);
 
 /// A backup that is staged here.
 #[derive(Debug, Clone, Copy)]
@@ -66,6 +71,16 @@ impl Consensus {
     /// # Errors
     /// If it does not load.
     pub async fn stage(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<Staged, Failure> {
+        self.stage_and_inspect(import, namespace, |_| ()).await.map(|(staged, ())| staged)
+    }
+
+    /// As `stage`, and lets `inspect` look at the loaded backup.
+    pub(crate) async fn stage_and_inspect<T>(
+        &self,
+        import: VerifiedImport,
+        namespace: NamespaceId,
+        inspect: impl FnOnce(&Machines) -> T,
+    ) -> Result<(Staged, T), Failure> {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
         self.stage_here(import, namespace).await?;
         let prepared = self.link().applier.prepared.lock();
@@ -76,52 +91,66 @@ impl Consensus {
         if let Some(name) = self.reader().view().name_of_namespace(namespace) {
             machines.has_for(&name)?;
         }
-        Ok(Staged { digest, file_bytes, auth_enabled: machines.reader().view().auth().0, namespace })
+        let auth_enabled = machines.reader().view().auth().0;
+        Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
     }
 
     /// Stages it on all the others, too; on each it is loaded for trial.
     ///
     /// # Errors
-    /// If a voter cannot take it.
+    /// If a member rejects it, or too few voters can take it.
     pub async fn stage_elsewhere(&self, staged: &Staged) -> Result<(), Failure> {
-        let (digest, bytes) = (staged.digest, staged.file_bytes);
-        let purpose = || purpose_of(staged.namespace);
-        let (own, voters) = (self.link().id, self.voters());
-        let others = self.members().into_iter().filter(|(id, _)| *id != own);
-        let voters = &voters;
+        self.ensure_staged_enough(&self.stage_where_possible(staged).await?)
+    }
+
+    /// Stages it on the other members, and returns the names of the voters that could not take it.
+    pub(crate) async fn stage_where_possible(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
+        let (voters, answering) = (&self.voters(), &self.about_members(REACH).await);
+        let others = self.members().into_iter().filter(|(id, _)| *id != self.link().id);
         let sent = others.map(|(id, member)| async move {
-            let name = member.name.clone();
-            let staged = self.send_staged_to(Peer { id, member }, (digest, bytes), purpose()).await;
-            match staged {
-                Ok(()) => Ok(()),
-                Err(Failure::Rejected(rejection)) => Err(rejection.into()),
-                // A learner, or one that is away, asks for it when it comes to the entry.
-                Err(failure) if !voters.contains(&id) => {
-                    tracing::warn!(member = name, %failure, "the backup is not staged on this learner");
-                    Ok(())
-                }
+            let (name, file) = (member.name.clone(), (staged.digest, staged.file_bytes));
+            let sent = match answering.contains_key(&id) {
+                true => self.send_staged_to(Peer { id, member }, file, purpose_of(staged.namespace)).await,
+                false => Err(Failure::not_proposed(Why::Timeout)),
+            };
+            match sent {
+                Ok(()) => None,
+                Err(Failure::Rejected(rejection)) => Some(Err(rejection.into())),
                 Err(failure) => {
                     tracing::warn!(member = name, %failure, "the backup could not be staged");
-                    Err(Failure::not_proposed(Why::NotStaged))
+                    voters.contains(&id).then_some(Ok(name))
                 }
             }
         });
-        join_all(sent).await.into_iter().collect()
+        join_all(sent).await.into_iter().flatten().collect()
+    }
+
+    /// A majority is enough, unless a member may be of 0.2.0: that release can hang if it restarts without the file.
+    pub(crate) fn ensure_staged_enough(&self, missing_voters: &[String]) -> Result<(), Failure> {
+        let can_catch_up = self.reader().view().feature_level() >= FEATURE_LEVEL_0_3;
+        let spare = if can_catch_up { self.voters().len().saturating_sub(1) / 2 } else { 0 };
+        if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
     /// Gives up what was staged here and is not to be activated.
     pub async fn unstage(&self, digest: [u8; 32]) {
         self.link().applier.forget_prepared(&digest);
-        if !self.snapshots().staging().activated.lock().contains_key(&digest) {
-            self.snapshots().unstage_where(move |staged| *staged == digest).await;
+        self.unstage_unless_logged(move |staged| *staged == digest).await;
+    }
+
+    /// Removes staged files, but none that the log names: a restart, or a member that was away, needs those.
+    async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
+        let log = self.link().log.clone();
+        // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
+        if let Ok(logged) = self.snapshots().blocking(move || find_restores(&log)).await {
+            self.snapshots().unstage_where(move |staged| unwanted(staged) && !logged.contains(staged)).await;
         }
     }
 
     pub(super) async fn stage_here(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
         let (snapshots, applier) = (self.snapshots().clone(), self.link().applier.clone());
         let digest = import.summary().digest;
-        let kept: Vec<Digest> = snapshots.staging().activated.lock().keys().copied().collect();
-        snapshots.unstage_where(move |staged| *staged != digest && !kept.contains(staged)).await;
+        self.unstage_unless_logged(move |staged| *staged != digest).await;
         snapshots.blocking(move || import.stage()).await?;
         match snapshots.prepare(&applier, (namespace, digest)).await {
             Ok(_) => {}
@@ -194,9 +223,22 @@ impl Consensus {
     /// # Errors
     /// If this member does not lead; unknown if it is not known whether it was done.
     pub async fn activate(&self, digest: [u8; 32], namespace: NamespaceId, wall_ms: u64) -> Result<Revision, Failure> {
+        self.activate_with(LeasePolicy::Drop, digest, namespace, wall_ms).await
+    }
+
+    pub(crate) async fn activate_with(
+        &self,
+        policy: LeasePolicy,
+        digest: Digest,
+        namespace: NamespaceId,
+        wall_ms: u64,
+    ) -> Result<Revision, Failure> {
         self.ensure_writable()?;
-        let command = Command::Restore { digest }.within(namespace);
-        let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
+        let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
+        let mut proposals = vec![propose(Command::Restore { digest }.within(namespace))];
+        if policy == LeasePolicy::Keep {
+            proposals.push(propose(LeasePolicy::KEEP_COMMAND));
+        }
         let (leading, applied_ms) = (*self.leading().borrow(), self.link().applier.progress().now_ms);
         let proposed_at_ms = leading.map_or(applied_ms, |term| self.batcher().log_time(term, applied_ms, wall_ms));
         let bytes = codec::encode(&Batch { proposed_at_ms, wall_ms, proposals })?;

@@ -67,6 +67,11 @@ impl LogStore {
         Ok(Self { wal, flushed, state, recovered: last })
     }
 
+    /// Makes Raft wait for a leader before it applies the log, instead of applying the committed part at its start.
+    pub(crate) fn forget_committed(&self) {
+        self.state.lock().committed = None;
+    }
+
     pub(crate) fn flushed(&self) -> &Arc<Flushed> {
         &self.flushed
     }

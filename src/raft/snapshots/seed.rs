@@ -4,14 +4,16 @@
 //! What is written is what bootstrap would have left behind, had the state been its first entry's
 //! doing and had that entry been purged behind a snapshot: a member started on it elects itself.
 
-use crate::machine::Machines;
+use crate::machine::{LeasePolicy, Machines, Options};
+use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
+use crate::raft::log::store::LogStore;
 use crate::raft::protocol::entry;
-use crate::raft::protocol::types::{Member, MemberId, position};
+use crate::raft::protocol::types::{Member, MemberId, log_id, position};
 use crate::raft::snapshots::BuiltBy;
-use crate::raft::state::restored::restores;
+use crate::raft::state::restored::{Digest, Wanted, restores};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore, SnapshotSummary};
-use crate::storage::wal::{Wal, WalEntry};
+use crate::storage::wal::{Done, Wal, WalEntry};
 use bytes::Bytes;
 use openraft::{EntryPayload, Membership};
 use std::collections::BTreeMap;
@@ -39,11 +41,21 @@ pub fn plant(
     wal: &Wal,
     snapshots: &SnapshotStore,
 ) -> Result<SnapshotSummary, Fault> {
+    plant_with(LeasePolicy::Drop, seed, machine, wal, snapshots)
+}
+
+pub(crate) fn plant_with(
+    policy: LeasePolicy,
+    seed: Seed,
+    machine: &mut Machines,
+    wal: &Wal,
+    snapshots: &SnapshotStore,
+) -> Result<SnapshotSummary, Fault> {
     // Where bootstrap puts its first entry.
     let at = LogPosition { term: 0, node: seed.id, index: 0 };
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
     let membership = codec::encode(&members)?;
-    let revision = machine.renew(seed.revision_bump, at, membership.clone().into())?;
+    let revision = machine.renew_with(policy, seed.revision_bump, at, membership.clone().into())?;
     let mut writer = snapshots.begin(SnapshotMeta {
         cluster_id: seed.cluster_id,
         last: at,
@@ -54,14 +66,28 @@ pub fn plant(
     })?;
     machine.image().write_to(&|| Ok(()), &mut |bytes| writer.write_block(bytes))?;
     let summary = writer.finish()?;
-    let (send, durable) = mpsc::sync_channel(1);
-    let done = Box::new(move |result| {
-        // The receiver waits below for as long as the log can call this.
-        drop(send.send(result));
-    });
-    wal.purge(at.index, codec::encode(&at)?.into(), done);
-    durable.recv().unwrap_or_else(|_| Err(Fault::Invariant("the log was closed".into())))?;
+    let purged = codec::encode(&at)?.into();
+    write_durably(|done| wal.purge(at.index, purged, done))?;
     Ok(summary)
+}
+
+/// Names the voters of a planted cluster before its founder first starts. Does nothing if the log has entries.
+///
+/// No joint configuration is needed: the planted sole voter has never run, so it cannot have decided anything.
+pub(crate) fn plant_voters(wal: &Wal, founder: MemberId, voters: BTreeMap<MemberId, Member>) -> Result<(), Fault> {
+    if wal.last_index().is_some_and(|last| last > 0) {
+        return Ok(());
+    }
+    let at = LogPosition { term: 0, node: founder, index: 1 };
+    let bytes = entry::encode(&entry::Entry { log_id: log_id(at), payload: EntryPayload::Membership(voters.into()) })?;
+    write_durably(|done| wal.append(vec![WalEntry { index: at.index, bytes }], done))
+}
+
+fn write_durably(write: impl FnOnce(Done)) -> Result<(), Fault> {
+    let (send, durable) = mpsc::sync_channel(1);
+    // The receiver waits below for as long as the log can call this.
+    write(Box::new(move |result| drop(send.send(result))));
+    durable.recv().unwrap_or_else(|_| Err(Fault::Invariant("the log was closed".into())))
 }
 
 /// Applies all of a log that `machine` lacks, committed or not.
@@ -69,8 +95,32 @@ pub fn plant(
 /// # Errors
 /// If entries between the machine's state and the log are missing, or cannot be read or applied.
 pub fn replay(wal: &Wal, machine: &mut Machines) -> Result<(), Fault> {
+    let Some(RestoreEntry { at, .. }) = replay_until_restore(wal, machine)? else { return Ok(()) };
+    Err(Fault::Invariant(format!("entry {} put a backup in the place of the state: start from that", at.index)))
+}
+
+/// As `replay`, and applies restores from their staged files. If such a file never reached this member, it stops
+/// before that entry and returns the entry's index.
+pub(crate) fn replay_with_restores(
+    wal: &Wal,
+    snapshots: &SnapshotStore,
+    options: &Options,
+    machine: &mut Machines,
+) -> Result<Option<u64>, Fault> {
+    while let Some(RestoreEntry { at, batch, wanted: (namespace, digest) }) = replay_until_restore(wal, machine)? {
+        let Some(file) = snapshots.read_staged(&digest)? else { return Ok(Some(at.index)) };
+        let backup = Machines::restore_beside(&machine.reader(), options, file)?;
+        match namespace {
+            DEFAULT_ID => machine.succeed(backup, at, &batch)?,
+            _ => machine.succeed_one(namespace, backup, at, &batch)?,
+        };
+    }
+    Ok(None)
+}
+
+fn replay_until_restore(wal: &Wal, machine: &mut Machines) -> Result<Option<RestoreEntry>, Fault> {
     let mut next = machine.applied().map_or(0, |at| at.index + 1);
-    let (Some(first), Some(last)) = (wal.first_index(), wal.last_index()) else { return Ok(()) };
+    let (Some(first), Some(last)) = (wal.first_index(), wal.last_index()) else { return Ok(None) };
     if next < first {
         let detail = format!("it begins at entry {first}, and what comes before reaches only to entry {next}");
         return Err(Fault::corrupt("the log", detail));
@@ -82,13 +132,12 @@ pub fn replay(wal: &Wal, machine: &mut Machines) -> Result<(), Fault> {
         }
         for logged in entries {
             if replay_entry(machine, &logged.bytes, None)? == Replayed::Restores {
-                let detail = format!("entry {} put a backup in the place of the state: start from that", logged.index);
-                return Err(Fault::Invariant(detail));
+                return Ok(RestoreEntry::parse(&logged.bytes));
             }
             next = logged.index + 1;
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// What became of an entry that was to be applied again.
@@ -128,11 +177,37 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
 /// Whether a backup was put in the place of the state there.
 #[must_use]
 pub fn is_restore(logged: &Bytes) -> bool {
-    // Looked at for every entry: what names a digest and little else is short.
-    const BYTES_MAX: usize = 256;
-    let read = (logged.len() <= BYTES_MAX).then(|| entry::decode(logged)).and_then(Result::ok);
-    let Some(EntryPayload::Normal(batch)) = read.map(|entry| entry.payload) else { return false };
-    codec::decode::<Batch>("batch", &batch.bytes).is_ok_and(|batch| restores(&batch).is_some())
+    RestoreEntry::parse(logged).is_some()
+}
+
+/// A log entry that puts a backup in the place of the state.
+struct RestoreEntry {
+    at: LogPosition,
+    batch: Batch,
+    wanted: Wanted,
+}
+
+impl RestoreEntry {
+    fn parse(logged: &Bytes) -> Option<Self> {
+        // Such an entry holds little but a digest, so longer ones need not be decoded.
+        const BYTES_MAX: usize = 256;
+        let entry = (logged.len() <= BYTES_MAX).then(|| entry::decode(logged))?.ok()?;
+        let EntryPayload::Normal(batch) = entry.payload else { return None };
+        let batch = codec::decode("batch", &batch.bytes).ok()?;
+        Some(Self { at: position(&entry.log_id), wanted: restores(&batch)?, batch })
+    }
+}
+
+/// Returns the backups that entries in the log name.
+pub(crate) fn find_restores(log: &LogStore) -> Result<Vec<Digest>, Fault> {
+    let [mut next, end] = [log.purged(), log.last()].map(|at| at.map_or(0, |at| at.index + 1));
+    let mut digests = Vec::new();
+    while next < end {
+        let entries = log.logged(next, end, limits::LOG_CACHE_BYTES)?;
+        digests.extend(entries.iter().filter_map(|logged| Some(RestoreEntry::parse(&logged.bytes)?.wanted.1)));
+        next = entries.last().ok_or_else(|| Fault::Invariant(format!("entry {next} has left the log")))?.index + 1;
+    }
+    Ok(digests)
 }
 
 /// The log time of the last of these that has one.

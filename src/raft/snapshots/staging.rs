@@ -45,6 +45,13 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Waits until applying is stuck for lack of a backup's file, and withdraws the request for that file.
+    pub(crate) async fn wait_for_missing_backup(&self) {
+        // The sender lives as long as this does.
+        drop(self.staging().wanted.subscribe().wait_for(Option::is_some).await);
+        self.staging().wanted.send_replace(None);
+    }
+
     pub(crate) fn note_activated(&self, digest: Digest, index: u64) {
         self.staging().activated.lock().insert(digest, index);
     }

@@ -77,8 +77,13 @@ impl RaftStateMachine<Types> for StateMachine {
             loop {
                 self.applier.allowed(entry.log_id.index).await;
                 let step = self.apply_entry(&entry.log_id, &entry.payload);
-                match step.map_err(|fault| self.applier.fail(fault))? {
-                    Step::Done(outcomes) => {
+                let step = step.map_err(|fault| self.applier.fail(fault))?;
+                if let Step::Restored(digest, _) = step {
+                    self.snapshots.note_activated(digest, entry.log_id.index);
+                    self.snapshots.soon();
+                }
+                match step {
+                    Step::Done(outcomes) | Step::Restored(_, outcomes) => {
                         if let Some(responder) = responder {
                             responder.send(outcomes);
                         }
@@ -91,10 +96,8 @@ impl RaftStateMachine<Types> for StateMachine {
                     Step::Wait => {}
                     Step::WaitForBack => self.applier.all_back().await,
                     Step::Load(wanted) => {
-                        self.snapshots.note_activated(wanted.1, entry.log_id.index);
                         let loaded = self.snapshots.prepare_for_apply(&self.applier, wanted).await;
                         loaded.map_err(|fault| self.applier.fail(fault))?;
-                        self.snapshots.soon();
                     }
                 }
             }

@@ -75,6 +75,8 @@ pub(crate) enum Step {
     Away(Box<Away>),
     /// It needs this backup, loaded.
     Load(Wanted),
+    /// It has put this backup in the place of the state.
+    Restored(Digest, Outcomes),
 }
 
 /// The machine, and what is shared around it.
@@ -333,7 +335,7 @@ impl Applier {
             elsewhere.iter().for_each(|told| self.publisher.elsewhere(told));
             self.progress.send_modify(|progress| progress.applied = Some(at));
             tracing::info!(namespace = wanted.0, "a backup has taken the place of a namespace");
-            return Ok(Step::Done(Outcomes(applied.outcomes)));
+            return Ok(Step::Restored(wanted.1, Outcomes(applied.outcomes)));
         }
         let AppliedAll { applied, elsewhere, ended } = current.succeed(machine, at, batch)?;
         self.store.store(store);
@@ -348,7 +350,7 @@ impl Applier {
         self.tail.forget();
         self.progress.send_replace(progress);
         tracing::info!(revision = applied.revision, "a backup has taken the place of the state");
-        Ok(Step::Done(Outcomes(applied.outcomes)))
+        Ok(Step::Restored(wanted.1, Outcomes(applied.outcomes)))
     }
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {

@@ -1,6 +1,6 @@
 //! A state that was built from a file, on its way into the place of the present one.
 
-use crate::machine::{self, Machines};
+use crate::machine::{self, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Command, Fault, NamespaceId, Proposal, codec};
 use crate::raft::protocol::types::{StoredMembership, log_id};
@@ -28,9 +28,12 @@ pub(crate) struct Restored {
     pub(crate) store: Arc<BlockStore>,
 }
 
-/// The backup that a batch puts in the place of the state. Such a command stands alone.
+/// The backup that a batch puts in the place of the state. Only its lease policy may follow such a command.
 pub(crate) fn restores(batch: &Batch) -> Option<Wanted> {
-    let [Proposal { command, .. }] = batch.proposals.as_slice() else { return None };
+    let (Proposal { command, .. }, rest) = batch.proposals.split_first()?;
+    if !rest.is_empty() && LeasePolicy::from_batch(batch) != LeasePolicy::Keep {
+        return None;
+    }
     match command {
         Command::Restore { digest } => Some((DEFAULT_ID, *digest)),
         Command::In { namespace, command } => match **command {

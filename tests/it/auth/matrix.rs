@@ -471,3 +471,23 @@ async fn nobody_lets_go_of_what_is_not_theirs() {
         assert_eq!(door.status(&root, "DELETE", &path, "").await, 200);
     }
 }
+
+#[tokio::test]
+async fn compacting_takes_the_right_to_write_every_key_or_a_right_of_its_own() {
+    let (_node, door) = node(&[]).await;
+    let root = door.secured().await;
+    for (name, rule, status) in [
+        ("all", ("WRITE", "\0", "\0"), 200),
+        ("narrow", ("WRITE", "_tenure/compact", ""), 200),
+        ("reads", ("READ", "\0", "\0"), 403),
+        ("registry", ("READWRITE", "/registry/", "/registry0"), 403),
+    ] {
+        door.add_role(&root, name, &[rule]).await;
+        door.add_user(&root, name, "pw", Some(name)).await;
+        door.call(&root, "kv/put", json!({"key": b64("k")})).await;
+        // The second one has nothing to compact, and never reaches the log.
+        for target in ["/v1/compact?keep_revisions=0", "/v1/compact?keep_revisions=1000"] {
+            assert_eq!(door.status(&Who::Basic(name, "pw"), "POST", target, "").await, status, "{name}: {target}");
+        }
+    }
+}

@@ -13,6 +13,7 @@ type Check = fn(&Examined) -> Vec<Finding>;
 
 /// Of those that are equally urgent, the first here come first.
 const CHECKS: &[Check] = &[
+    reach::split,
     reach::quorum,
     reach::members,
     reach::state,

@@ -15,6 +15,7 @@ pub(crate) use keys::Key;
 
 use super::hash::Sum;
 use super::numbers::{Numbers, OWNERS_FEATURE_LEVEL};
+use crate::model::key::COMPACT_KEY;
 use crate::model::{AuthCommand, AuthRefusal, KeyRange, PasswordHash, Permission, ROOT, ReadyRole, TokenHash, limits};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
@@ -146,6 +147,15 @@ impl AuthState {
 
     pub(crate) fn lets_write(&self, user: &User, range: &KeyRange) -> bool {
         covered(range, || self.roles_of(user).map(|role| &role.writes[..]))
+    }
+
+    /// Whether a user may write every key, or has the right to compact. A rule for a prefix of `COMPACT_KEY` does not
+    /// give that right, because such rules are meant for locks.
+    pub(crate) fn lets_compact(&self, user: &User) -> bool {
+        let is_compact_rule = |rule: &Permission| rule.access.writes() && rule.range == KeyRange::key(COMPACT_KEY);
+        // etcd's clients name all keys as those from "\0" on.
+        self.lets_write(user, &KeyRange { start: "\0".into(), end: None })
+            || self.roles_of(user).flat_map(|role| &role.permissions).any(is_compact_rule)
     }
 }
 

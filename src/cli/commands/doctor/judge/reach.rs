@@ -102,6 +102,20 @@ fn missing(examined: &Examined, member: &Member, has_leader: bool) -> Option<Fin
     Some(Finding::new(Level::Now, "unreachable", problem + &rest).of([name]).advice(advice).command(command))
 }
 
+/// Members that know of a second cluster made from the same restore.
+pub(super) fn split(examined: &Examined) -> Vec<Finding> {
+    let names: Vec<&str> =
+        examined.own().filter(|(_, own)| own.has_alarm("split-restore")).map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let problem =
+        format!("one restore has made two clusters, and both take writes; the log of {} names the other", and(&names));
+    let advice = "choose the one to keep. Export what you need from the other, stop its members, and start them with \
+                  an empty --data-dir and --join";
+    vec![Finding::new(Level::Now, "split-restore", problem).of(names).advice(advice)]
+}
+
 /// Members that have something else than the others.
 pub(super) fn state(examined: &Examined) -> Vec<Finding> {
     let having =

@@ -1,0 +1,147 @@
+//! A member's answers to others while a cluster forms from a backup, and afterwards to those that come late.
+//!
+//! Invariants: a voter's place goes only to the data directory that it was made for, or to a newcomer if nobody has had
+//! it; having the backup lets a member in only under a name that is still awaited. It must not know who founds.
+
+use super::{Answer, Card, JOIN, Reception, Told, Visitor};
+use crate::node::restore_mark::{Mark, Phase};
+use crate::node::secret::Proof;
+use crate::node::{NodeError, setting};
+use crate::raft::MemberId;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::node) enum Stage {
+    /// It has no data, and waits for the members of its `--initial-cluster`.
+    Empty,
+    /// It was restored, and belongs to no cluster yet.
+    Waiting,
+    /// It was restored, and is about to found a cluster or is loading its state.
+    Starting,
+    /// It was restored, and belongs to a cluster.
+    Serving,
+    /// It was not restored, and takes no part.
+    Other,
+}
+
+/// What a member says about its part in a restore.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(in crate::node) struct Report {
+    pub(in crate::node) card: Card,
+    pub(in crate::node) stage: Stage,
+    /// The label of its origin, and a proof of that origin. Both are empty if it was not restored.
+    pub(in crate::node) label: String,
+    pub(in crate::node) proof: Option<Proof>,
+    /// Whether it still waits for the member that asks.
+    pub(in crate::node) is_awaiting_you: bool,
+}
+
+/// A member's own part in a restore.
+pub(in crate::node) struct RestoreState {
+    mark: Option<Mark>,
+    has_initial_cluster: bool,
+    is_founding: bool,
+    /// A member of another cluster with the same origin, if one was heard since this was last taken.
+    twin: Option<Card>,
+}
+
+impl RestoreState {
+    pub(in crate::node) fn new(mark: Option<Mark>, has_initial_cluster: bool) -> Self {
+        Self { mark, has_initial_cluster, is_founding: false, twin: None }
+    }
+}
+
+impl Card {
+    /// The id that a restored cluster gives to this member. Copies of one restored directory share their drawn id, but
+    /// each makes its own key.
+    pub(in crate::node) fn restored_id(&self, key: u128) -> MemberId {
+        self.node_id ^ u64::try_from(key >> 76).unwrap_or_default() | 1
+    }
+}
+
+impl Reception {
+    pub(in crate::node) fn mark(&self) -> Option<Mark> {
+        self.0.restore.lock().mark.clone()
+    }
+
+    /// Saves the mark, and carries out the decision in it.
+    pub(in crate::node) async fn update_mark(&self, mut mark: Mark) -> Result<(), NodeError> {
+        let joined = if let Phase::Joining { identity, .. } = &mark.phase { Some(identity.clone()) } else { None };
+        let data = self.0.data.clone();
+        let saved = self.0.tasks.blocking(move || mark.save(&data).and_then(|()| mark.carry_out(&data)).map(|()| mark));
+        let mark = saved.await.ok_or_else(|| setting("saving the restore's progress panicked".to_owned()))??;
+        if let Some(identity) = joined {
+            self.become_(identity);
+        }
+        self.0.restore.lock().mark = Some(mark);
+        Ok(())
+    }
+
+    pub(in crate::node) fn set_founding(&self, is_founding: bool) {
+        self.0.restore.lock().is_founding = is_founding;
+    }
+
+    pub(in crate::node) fn take_twin(&self) -> Option<Card> {
+        self.0.restore.lock().twin.take()
+    }
+
+    pub(in crate::node) fn report(&self) -> Report {
+        let (card, state) = (self.card(), self.0.restore.lock());
+        let stage = match &state.mark {
+            None if state.has_initial_cluster && card.cluster_id == 0 => Stage::Empty,
+            None => Stage::Other,
+            Some(_) if self.0.consensus.get().is_some() => Stage::Serving,
+            Some(mark) if mark.is_undecided() && !state.is_founding => Stage::Waiting,
+            Some(_) => Stage::Starting,
+        };
+        let origin = state.mark.as_ref().map(|mark| &mark.origin);
+        let label = origin.map(|origin| origin.label.clone()).unwrap_or_default();
+        let proof = origin.and_then(|origin| origin.prove(self.0.pass.key.hash()));
+        Report { card, stage, label, proof, is_awaiting_you: false }
+    }
+
+    /// Returns whether the member with this key has the same origin, and remembers it if it serves another cluster.
+    pub(in crate::node) fn compare_origin(&self, other: &Report, key: u128) -> bool {
+        let is_same = self.mark().is_some_and(|mark| mark.origin.is_proven(other.proof, key));
+        let own = self.report();
+        if is_same && [own.stage, other.stage] == [Stage::Serving; 2] && own.card.cluster_id != other.card.cluster_id {
+            self.0.restore.lock().twin = Some(other.card.clone());
+        }
+        is_same
+    }
+
+    pub(super) fn answer_report(&self, other: &Report, visitor: Visitor) -> Told {
+        if let Some(key) = visitor.key {
+            self.compare_origin(other, key);
+        }
+        let is_awaiting_you = self.mark().is_some_and(|mark| mark.is_awaiting(&other.card.name));
+        Told::of(Answer::Report(Report { is_awaiting_you, ..self.report() }))
+    }
+
+    /// Gives a restored or empty member its place. That needs no leader if the founder has made one for it.
+    pub(super) async fn welcome_restored(&self, other: Report, visitor: Visitor) -> Result<Told, String> {
+        let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.mark(), visitor.key) else {
+            return Err(format!("{} serves no restored cluster", self.0.card.name));
+        };
+        let (members, mut member) = (consensus.members(), other.card.member(Some(key)));
+        let (mut node_id, is_awaited) = (other.card.restored_id(key), mark.is_awaiting(&member.name));
+        match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_expected()) {
+            // A late member keeps the id of the place that it filled, and may have missed the answer.
+            Some((id, known)) if known.incarnation.is(member.incarnation) && (*id == node_id || is_awaited) => {
+                node_id = *id
+            }
+            Some(_) => return Ok(Told::of(Answer::NameTaken)),
+            None => {
+                if !(is_awaited && mark.origin.is_proven(other.proof, key)) {
+                    self.let_in(None, visitor, consensus, &members).await?;
+                }
+                if is_awaited {
+                    member.incarnation = member.incarnation.to_vote();
+                }
+                node_id = consensus.take_in(node_id, member, JOIN).await.map_err(|failure| failure.to_string())?;
+            }
+        }
+        let met = self.introduce(consensus, node_id, key).await?;
+        Ok(Told { met, ..Told::of(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id }) })
+    }
+}

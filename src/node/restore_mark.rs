@@ -1,0 +1,154 @@
+//! The file that says which backup a data directory was restored from, and whether it has found its cluster yet.
+//!
+//! Invariant: the decision to found or to join is saved before anything else in the directory changes, and carrying it
+//! out can be repeated. A crash therefore leaves the directory undecided, or the next start finishes the work. It must
+//! not know how members reach that decision.
+
+use super::identity::{DataDir, Identity};
+use super::keys::Met;
+use super::secret::{Proof, Secret};
+use super::{NodeError, certificates, io_error, setting, stores};
+use crate::model::codec;
+use crate::raft::{Member, MemberId, plant_voters};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+
+pub(super) const FILE: &str = "RESTORED";
+const FORMAT: u8 = 1;
+
+/// What a directory was restored from. Directories with the same origin belong in one cluster.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Origin {
+    /// A hash of the backup's state and the restore's options. It is never sent: knowing it proves having the backup.
+    pub(super) secret: [u8; 32],
+    /// Describes the backup in messages.
+    pub(super) label: String,
+    pub(super) is_auth_enabled: bool,
+    /// The restore's `--initial-cluster`, by name and peer URL. Empty without that flag.
+    pub(super) voters: Vec<(String, String)>,
+}
+
+impl Origin {
+    /// Makes a proof that is good only for the member with this key.
+    pub(super) fn prove(&self, key: u128) -> Option<Proof> {
+        Secret::from_digest(self.secret).proof(key, key)
+    }
+
+    pub(super) fn is_proven(&self, proof: Option<Proof>, key: u128) -> bool {
+        Secret::from_digest(self.secret).is_proven(proof, key, key)
+    }
+}
+
+/// Another member that the restore or the settings name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Contact {
+    /// `None` for a URL from `--join`.
+    pub(super) name: Option<String>,
+    pub(super) url: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum Phase {
+    Undecided,
+    /// This member's copy of the state becomes the cluster's.
+    Founding {
+        founder: MemberId,
+        voters: BTreeMap<MemberId, Member>,
+    },
+    /// This member drops its copy and gets the state from the leader, like any newcomer.
+    Joining {
+        identity: Identity,
+        met: Met,
+    },
+    Settled,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub(super) origin: Origin,
+    pub(super) phase: Phase,
+    /// Members that have not been seen in this member's cluster yet.
+    pub(super) awaited: Vec<Contact>,
+}
+
+impl Mark {
+    pub(super) fn new(origin: Origin) -> Self {
+        Self { origin, phase: Phase::Undecided, awaited: Vec::new() }
+    }
+
+    /// Reads the mark, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
+    pub(super) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
+        let path = data.root.join(FILE);
+        let bytes = match std::fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(io_error(format!("read {}", path.display()), ""))?,
+        };
+        let mark = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(FILE, bytes).ok());
+        let mut mark = mark.ok_or_else(|| {
+            let hint = "delete that file if this member has served since its restore; otherwise restore it again";
+            setting(format!("{} is damaged, or from a later release\nhint: {hint}", path.display()))
+        })?;
+        mark.carry_out(data)?;
+        Ok(Some(mark))
+    }
+
+    pub(super) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
+        let bytes = [vec![FORMAT], codec::encode(self)?].concat();
+        certificates::write(&data.root.join(FILE), bytes).map_err(|error| setting(error.to_string()))
+    }
+
+    /// Carries out a decision that has been saved.
+    pub(super) fn carry_out(&mut self, data: &DataDir) -> Result<(), NodeError> {
+        match &self.phase {
+            Phase::Undecided | Phase::Settled => return Ok(()),
+            Phase::Founding { founder, voters } => {
+                stores::with_log(data, |wal| plant_voters(wal, *founder, voters.clone()))?
+            }
+            Phase::Joining { identity, met } => {
+                data.discard_state()?;
+                met.save(&data.root)?;
+                data.save(identity)?;
+            }
+        }
+        self.phase = Phase::Settled;
+        self.save(data)
+    }
+
+    pub(super) fn is_undecided(&self) -> bool {
+        matches!(self.phase, Phase::Undecided)
+    }
+
+    pub(super) fn is_awaiting(&self, name: &str) -> bool {
+        self.awaited.iter().any(|contact| contact.name.as_deref() == Some(name))
+    }
+
+    /// The peer URL that the restore's `--initial-cluster` gave to this member.
+    pub(super) fn voter_url(&self, name: &str) -> Option<&String> {
+        self.origin.voters.iter().find(|(voter, _)| voter == name).map(|(_, url)| url)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::SeededEntropy;
+
+    #[test]
+    fn a_join_that_a_crash_interrupted_is_finished_once() {
+        let (dir, entropy) = (tempfile::tempdir().unwrap(), SeededEntropy::new(1));
+        let data = DataDir::open(dir.path()).unwrap();
+        let identity = Identity { cluster_id: 7, ..data.identity(&entropy).unwrap() };
+        let origin = Origin { secret: [1; 32], label: String::new(), is_auth_enabled: false, voters: Vec::new() };
+        let phase = Phase::Joining { identity: identity.clone(), met: Met::default() };
+        Mark { phase, ..Mark::new(origin) }.save(&data).unwrap();
+        // The crash came between the two copies of the identity.
+        std::fs::write(data.wal().join("IDENTITY"), serde_json::to_vec(&identity).unwrap()).unwrap();
+        let state = data.snapshot().join("state");
+        for is_kept in [false, true] {
+            std::fs::write(&state, "").unwrap();
+            assert!(!Mark::load(&data).unwrap().unwrap().is_undecided());
+            assert_eq!((data.identity(&entropy).unwrap(), state.exists()), (identity.clone(), is_kept));
+        }
+    }
+}
