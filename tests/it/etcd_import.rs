@@ -3,6 +3,7 @@
 
 mod accounts;
 mod compaction;
+mod revisions;
 
 use crate::support::grpc::{Etcd, delete_op, etcd, listing, put_op};
 use crate::support::ports::free_port;

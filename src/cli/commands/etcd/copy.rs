@@ -3,9 +3,13 @@
 use super::{Halt, Run, of_source, of_target, patiently};
 use crate::cli::exit::CliError;
 use crate::cli::progress::Progress;
+use crate::cli::session::note;
 use crate::client::etcd::{EtcdError, Write};
+use crate::model::key::REVISION_KEY;
+use crate::node::restore::REVISION_BUMP;
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// A page is read whole into memory: about so many bytes of it are aimed at.
 const PAGE_BYTES: usize = 4 << 20;
@@ -16,11 +20,47 @@ pub(super) const TXN_WRITES_MAX: usize = 100;
 pub(super) const TXN_BYTES_MAX: usize = 1 << 20;
 /// A lease that ends again and again just when it is needed.
 const LEASE_TRIES_MAX: u32 = 5;
+/// A cluster that has just formed needs a moment to reach the feature level at which its revision can be raised.
+const RAISE_TRIES_MAX: u32 = 6;
+const RAISE_PAUSE: Duration = Duration::from_millis(500);
 
 impl Run {
+    /// Raises the revision here far above the source's, because clients that move over still hold the source's revisions.
+    async fn raise_revision(&mut self) -> Result<(), Halt> {
+        let (_, there) = patiently!(self.clock, self.source, of_source, self.source.count())?.map_err(of_source)?;
+        let (_, here) = patiently!(self.clock, self.target, of_target, self.target.count())?.map_err(of_target)?;
+        let wanted = there.saturating_add(REVISION_BUMP);
+        // An earlier pass, or an earlier import, has gone far enough.
+        if here > wanted - REVISION_BUMP / 2 {
+            return Ok(());
+        }
+        let mut why = "not all members run 0.3 or later".to_owned();
+        for _ in 0..RAISE_TRIES_MAX {
+            let put = || vec![Write::Put { key: REVISION_KEY.into(), value: wanted.to_string().into(), lease: 0 }];
+            let reached = match patiently!(self.clock, self.target, of_target, self.target.write(put()))? {
+                Ok(reached) => reached,
+                Err(error) => {
+                    why = error.to_string();
+                    break;
+                }
+            };
+            self.write(vec![Write::Delete { key: REVISION_KEY.into() }]).await?;
+            if reached >= wanted {
+                return Ok(());
+            }
+            tokio::time::sleep(RAISE_PAUSE).await;
+        }
+        note(&format!(
+            "warning: the revision could not be raised above etcd's ({why}). After the cut-over, restart every client \
+             that watches, or it will miss changes"
+        ));
+        Ok(())
+    }
+
     /// Copies everything, users and roles first, and answers as of which revision.
     pub(super) async fn copy(&mut self) -> Result<i64, Halt> {
         self.copy_accounts().await?;
+        self.raise_revision().await?;
         self.take_leases().await?;
         let (mut start, mut revision, mut limit) = (Bytes::from_static(b"\0"), 0, PAGE_KEYS_FIRST);
         let mut progress: Option<Progress> = None;
