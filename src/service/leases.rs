@@ -265,9 +265,13 @@ impl Service {
     ) -> Result<Answer<LeasePage>, Failure> {
         let (header, view) = self.view(context, read).await?;
         let scan = usize::try_from(limits::LIST_PAGE_MAX).unwrap_or(usize::MAX);
-        let mut found = view.leases(list.from, scan + 1).into_iter();
+        // Leases are copied a few at a time, because most pages are full long before the scan ends.
+        let read_from = |from| view.leases(from, 32);
+        let chunks = std::iter::successors(Some(read_from(list.from)), |chunk| {
+            Some(read_from(chunk.last()?.id.checked_add(1)?))
+        });
         let mut page = LeasePage::default();
-        for (scanned, lease) in found.by_ref().enumerate() {
+        for (scanned, lease) in chunks.flatten().enumerate() {
             if scanned == scan || page.items.len() == list.limit {
                 page.next = Some(lease.id);
                 break;

@@ -13,13 +13,14 @@ impl Source<'_> {
         let op = op.get();
         let compacted = self.root.numbers.compacted;
         let Some(key) = self.root.index.get(&op.key) else { return Ok(None) };
-        let mut readable = key.versions().filter(|place| key.retains(place.main, place.sub, compacted)).peekable();
-        if readable.peek().is_none() {
+        let is_readable = |place: &Place| key.retains(place.main, place.sub, compacted);
+        if !key.versions().any(|place| is_readable(&place)) {
             return Ok(None);
         }
         let mut page = HistoryPage { compacted_revision: compacted, ..HistoryPage::default() };
         let limit = usize::try_from(op.limit.max(1)).unwrap_or(usize::MAX);
-        for place in readable.filter(|place| op.before.is_none_or(|before| place.main < before)) {
+        let newest = op.before.map_or(key.head.main, |before| before.saturating_sub(1));
+        for place in key.versions_upto(newest).filter(is_readable) {
             if page.items.len() == limit {
                 page.more = true;
                 break;
