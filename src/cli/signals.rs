@@ -14,7 +14,7 @@ impl Signals {
         Self::listen_to(|_| true)
     }
 
-    /// Leaves SIGHUP ignored if it is, as under `nohup`, and where there is no `/proc` to tell.
+    /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if there is no `/proc` to check.
     pub(super) fn listen_unless_ignored() -> Result<Self, CliError> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored =

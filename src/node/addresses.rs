@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Advertised {
     pub(super) peer_url: String,
     pub(super) client_url: String,
-    /// Has the URLs that the member derives from its ports.
+    /// The URLs derived from this member's ports, used if neither the settings nor the membership have any.
     derived: Card,
 }
 

@@ -61,7 +61,7 @@ impl Plan {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
-    fn bump(&self) -> Revision {
+    fn choose_revision_bump(&self) -> Revision {
         self.bump_revision.max(REVISION_BUMP)
     }
 }
@@ -231,12 +231,12 @@ impl Target {
         Ok(Arc::new(SledEngine::fresh(&self.scratch()).map_err(|fault| RestoreError::writing(&fault))?))
     }
 
-    /// Has the member look for others that were restored in the same way before it serves.
+    /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.
     pub(super) fn mark_restored(&self, state: &Machines, source: &Source, plan: &Plan) -> Result<(), RestoreError> {
         let mut voters = plan.initial_cluster.clone();
         voters.sort();
         let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
-        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.bump());
+        let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.choose_revision_bump());
         let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::writing(&fault))?;
         let Moment { revision, at_ms, .. } = source.moment;
         let origin = Origin {
@@ -257,7 +257,7 @@ impl Target {
             id: identity.node_id,
             member: Member { name: plan.name.clone(), incarnation: identity.incarnation.into(), ..Member::default() },
             created_wall_ms: SystemClock::new().wall_ms(),
-            revision_bump: plan.bump(),
+            revision_bump: plan.choose_revision_bump(),
         };
         let planted = super::stores::with_log(&self.data, |wal| {
             plant_with(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)

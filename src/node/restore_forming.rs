@@ -1,10 +1,12 @@
 //! How members that were restored from one backup become one cluster.
 //!
 //! Each asks the others that it knows by name or URL. If one serves the same origin, the member joins it. Otherwise the
-//! lowest name among those that wait founds the cluster: it says so, and asks once more before it does, so two members
-//! that hear each other never both found. Invariant: after a restore with `--initial-cluster` all named members are
-//! voters from the start, and each binds itself to one cluster only, so at most one cluster can elect a leader. Without
-//! that flag a member starts alone if it must, and `watch_for_split` keeps asking. It must not know what is on disk.
+//! lowest name among those that wait founds the cluster: it announces that, and then asks the others once more. Of two
+//! members that can reach each other, at most one therefore becomes a founder.
+//!
+//! Invariant: after a restore with `--initial-cluster` all named members are voters from the start, and each binds
+//! itself to one cluster only, so at most one cluster can elect a leader. Without that flag a member starts alone if it
+//! must, and `watch_for_split` keeps asking. This module must not know what is on disk.
 
 use super::asker::{Asker, Heard};
 use super::config::Forming;
@@ -28,6 +30,8 @@ const ASK_PAUSE: Duration = Duration::from_millis(200);
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// The alarm ends when the other cluster has been silent for this long.
 const SPLIT_SILENCE: Duration = Duration::from_secs(10);
+/// After this long, a member that only the settings name is not asked any more, and the backup no longer admits it.
+const AWAITED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// Another member that answered.
 struct Peer {
@@ -37,7 +41,7 @@ struct Peer {
     has_same_origin: bool,
 }
 
-/// One round of questions.
+/// The result of asking every contact once.
 #[derive(Default)]
 struct Survey {
     peers: Vec<Peer>,
@@ -45,7 +49,7 @@ struct Survey {
     failures: Vec<String>,
 }
 
-async fn survey(contacts: &[Contact], reception: &Reception, asker: &Asker) -> Survey {
+async fn survey_peers(contacts: &[Contact], reception: &Reception, asker: &Asker) -> Survey {
     let asked = contacts.iter().map(|contact| async move {
         match tokio::time::timeout(ASK_TIMEOUT, asker.ask(&contact.url, Question::Report(reception.report()))).await {
             Ok(Ok(Heard { told: Told { answer: Answer::Report(report), .. }, key: Some(key) })) => {
@@ -75,14 +79,14 @@ fn list_others(members: &[(String, String)], own_name: &str) -> Vec<Contact> {
 
 enum Decision<'a> {
     Join(&'a Peer),
-    /// Found the cluster with these others.
+    /// Start the cluster, with these peers as voters too.
     Found(Vec<&'a Peer>),
     Wait(String),
-    /// This member was restored differently from the one that comes first.
+    /// This member was restored differently from this peer, which already serves or has the lower name.
     Refuse(&'a Peer),
 }
 
-/// What a restored member goes by, apart from the others' answers.
+/// The inputs to a restored member's decision, apart from its peers' answers.
 struct Rules<'a> {
     origin: &'a Origin,
     name: &'a str,
@@ -147,12 +151,12 @@ pub(super) async fn settle(forming: &Forming, reception: &Reception, asker: &Ask
     let rules = Rules { origin: &mark.origin, name: &name, key: tls.key().hash(), are_peers_verified };
     let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), Progress::new(asker), false);
     mark.phase = loop {
-        let survey = survey(&mark.awaited, reception, asker).await;
+        let survey = survey_peers(&mark.awaited, reception, asker).await;
         let decision = rules.decide(&survey, asker.clock.monotonic().saturating_sub(began));
         let was_founding = std::mem::replace(&mut is_founding, matches!(decision, Decision::Found(_)));
         reception.set_founding(is_founding);
         match decision {
-            Decision::Found(present) if was_founding => break found(&mark, &present, reception, asker),
+            Decision::Found(present) if was_founding => break plan_founding(&mark, &present, reception, asker),
             Decision::Found(_) => continue,
             Decision::Join(peer) => match ask_for_place(peer, reception, asker).await? {
                 Place::Given { identity, met } => break Phase::Joining { identity, met },
@@ -192,7 +196,7 @@ fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Conta
     }
 }
 
-fn found(mark: &Mark, present: &[&Peer], reception: &Reception, asker: &Asker) -> Phase {
+fn plan_founding(mark: &Mark, present: &[&Peer], reception: &Reception, asker: &Asker) -> Phase {
     let own = reception.card();
     let mut voters: BTreeMap<MemberId, Member> =
         [(own.node_id, own.member(Some(asker.settings.tls.key().hash())))].into();
@@ -243,13 +247,14 @@ async fn ask_for_place(peer: &Peer, reception: &Reception, asker: &Asker) -> Res
     Ok(Place::NotYet(format!("waiting for {other} to take this member into the restored cluster ({why})")))
 }
 
-/// Asks for the place of a member without data, if one in its `--initial-cluster` was restored and waits for it.
+/// Asks a restored cluster to admit this empty member. Returns `None` if no peer in `members` is forming such a cluster
+/// or waiting for this member.
 pub(super) async fn find_place(
     members: &[(String, String)],
     reception: &Reception,
     asker: &Asker,
 ) -> Result<Option<Place>, NodeError> {
-    let Survey { peers, .. } = survey(&list_others(members, &reception.card().name), reception, asker).await;
+    let Survey { peers, .. } = survey_peers(&list_others(members, &reception.card().name), reception, asker).await;
     if let Some(peer) = peers.iter().find(|peer| peer.report.stage == Stage::Serving && peer.report.is_awaiting_you) {
         return ask_for_place(peer, reception, asker).await.map(Some);
     }
@@ -260,9 +265,9 @@ pub(super) async fn find_place(
 
 /// Keeps asking the members that have not arrived, and raises an alarm while one of them serves a second cluster.
 pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensus: Consensus, service: Service) {
-    let mut twin_heard_at = None;
+    let (began, mut twin_heard_at) = (asker.clock.monotonic(), None);
     while let Some(mut mark) = reception.mark() {
-        let Survey { peers, .. } = survey(&mark.awaited, &reception, &asker).await;
+        let Survey { peers, .. } = survey_peers(&mark.awaited, &reception, &asker).await;
         let (own, members, before) = (reception.identity(), consensus.members(), mark.awaited.len());
         let is_ours = |Report { card, stage, .. }: &Report| {
             card.cluster_id == own.cluster_id && matches!(stage, Stage::Serving | Stage::Other)
@@ -271,6 +276,10 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
         if !mark.origin.voters.is_empty() && members.contains_key(&own.node_id) {
             // A named voter that is no member any more has been removed.
             mark.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
+        }
+        let is_overdue = asker.clock.monotonic().saturating_sub(began) > AWAITED_MAX;
+        if is_overdue && mark.origin.voters.is_empty() && twin_heard_at.is_none() {
+            mark.awaited.clear();
         }
         if mark.awaited.len() < before
             && let Err(error) = reception.update_mark(mark).await

@@ -1,4 +1,4 @@
-//! The file that says which backup a data directory was restored from, and whether it has found its cluster yet.
+//! The file that says which backup a data directory was restored from, and whether it belongs to a cluster yet.
 //!
 //! Invariant: the decision to found or to join is saved before anything else in the directory changes, and carrying it
 //! out can be repeated. A crash therefore leaves the directory undecided, or the next start finishes the work. It must
@@ -20,7 +20,8 @@ const FORMAT: u8 = 1;
 /// What a directory was restored from. Directories with the same origin belong in one cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Origin {
-    /// A hash of the backup's state and the restore's options. It is never sent: knowing it proves having the backup.
+    /// A hash of the backup's state and the restore's options. Members use it as a shared secret to prove that they
+    /// restored the same backup, so it is never sent.
     pub(super) secret: [u8; 32],
     /// Describes the backup in messages.
     pub(super) label: String,

@@ -53,7 +53,7 @@ pub(super) fn open(
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
-/// Opens the log of a member that does not serve, for the time of one piece of work.
+/// Opens the log, runs `work`, and closes the log again. Raft must not be running on this directory.
 pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a log is used offline"));

@@ -27,6 +27,8 @@ fn target(setting: AutoCompact, view: &View, pressed: bool) -> Option<CompactTar
         AutoCompact::Off => None,
         AutoCompact::KeepRoom => oldest_with_room(view).map(CompactTarget::Revision),
         AutoCompact::KeepAge(age) => Some(CompactTarget::KeepAge(if pressed { age.min(PRESSED_AGE) } else { age })),
+        // The revisions that an import has skipped must not use up the count.
+        AutoCompact::KeepRevisions(keep) if !pressed && view.is_skipped(view.revision().saturating_sub(keep)) => None,
         AutoCompact::KeepRevisions(keep) => {
             Some(CompactTarget::KeepRevisions(if pressed { keep.min(PRESSED_REVISIONS) } else { keep }))
         }

@@ -17,6 +17,9 @@ use crate::storage::mutant::{self, Mutant};
 use bytes::Bytes;
 use std::time::Duration;
 
+/// How many leases a listing copies at a time. It is small because most pages are full long before the scan ends.
+const LIST_CHUNK_LEASES: usize = 32;
+
 #[derive(Debug, Clone, Default)]
 pub struct LeaseGrant {
     /// `None` chooses a random one.
@@ -265,8 +268,7 @@ impl Service {
     ) -> Result<Answer<LeasePage>, Failure> {
         let (header, view) = self.view(context, read).await?;
         let scan = usize::try_from(limits::LIST_PAGE_MAX).unwrap_or(usize::MAX);
-        // Leases are copied a few at a time, because most pages are full long before the scan ends.
-        let read_from = |from| view.leases(from, 32);
+        let read_from = |from| view.leases(from, LIST_CHUNK_LEASES);
         let chunks = std::iter::successors(Some(read_from(list.from)), |chunk| {
             Some(read_from(chunk.last()?.id.checked_add(1)?))
         });

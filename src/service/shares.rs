@@ -83,7 +83,7 @@ impl Service {
         Taker { own: Arc::clone(&self.share().buffered), has_neighbours: self.has_neighbours() }
     }
 
-    /// Counts a request.
+    /// Counts a request against the namespace's limit per second.
     pub(super) fn take_request(&self) -> Result<(), EntryRefusal> {
         let Some(a_second) = self.newest().limits().requests else { return Ok(()) };
         let now = self.inner.parts.clock.monotonic();

@@ -10,7 +10,9 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
@@ -134,6 +136,30 @@ impl LogFormat {
     }
 }
 
+/// Formats the fields of the text log, which may hold users' text. `DefaultFields` alone prints `%` fields unescaped.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escape_controls(&text))
+    }
+}
+
+/// Escapes control characters. Newlines stay, but further lines are indented so that they cannot pass for log entries.
+fn escape_controls(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '\n' => escaped.push_str("\n    "),
+            c if c.is_control() => escaped.extend(c.escape_default()),
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
 /// Installs the process's only subscriber.
 pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
     let level = Spec::parse(level)?;
@@ -142,7 +168,7 @@ pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
     let lines = if format.is_json() {
         lines.json().flatten_event(true).with_current_span(false).boxed()
     } else {
-        lines.with_ansi(std::io::stderr().is_terminal()).boxed()
+        lines.fmt_fields(EscapedFields).with_ansi(std::io::stderr().is_terminal()).boxed()
     };
     tracing_subscriber::registry().with(filter).with(lines).try_init()?;
     Ok(LogControl::new(Some(handle), level))
@@ -228,6 +254,11 @@ mod tests {
         control.set("trace").unwrap();
         tokio::time::sleep(Duration::from_secs(601)).await;
         assert_eq!(control.level(), "trace");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_and_further_lines_indented() {
+        assert_eq!(escape_controls("ü\x1b[2J\u{9b}\r\nb"), "ü\\u{1b}[2J\\u{9b}\\r\n    b");
     }
 
     fn directives(text: &str) -> Vec<String> {

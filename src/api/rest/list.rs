@@ -254,7 +254,8 @@ fn link(call: &Call, cursor: &str) -> String {
 async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: Listing) -> Outcome {
     let mut op = listing.op;
     op.limit = STREAM_PAGE.min(listing.limit.unwrap_or(u64::MAX));
-    // Counting ignores `modified_after`.
+    // The count lets clients detect a truncated stream. It covers the whole range, so it is left out if
+    // `modified_after` or a cursor skips keys.
     let answer = call
         .service
         .list(&context, read, ListOp { count: op.modified_after.is_none() && op.resume.is_none(), ..op.clone() })

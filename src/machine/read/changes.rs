@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 /// How many revisions the first look covers for each change that is wanted, and by how much the next one has more.
 const REVISIONS_FOR_EACH: i64 = 4;
 const FURTHER: i64 = 16;
-/// Reading one stored record costs about as much as visiting so many keys in the index.
+/// Reading one stored record costs about as much as visiting this many keys in the index.
 const KEYS_PER_RECORD: usize = 16;
 
 /// By revision, and number in it.
@@ -77,7 +77,7 @@ impl Source<'_> {
         }
     }
 
-    /// The same from the stored records. Returns `None` after `records_max` records and revisions.
+    /// Like `search_index`, but reads the stored records backwards. Returns `None` after `records_max` steps.
     fn search_history(
         &self,
         op: &ChangesOp,

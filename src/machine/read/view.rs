@@ -386,6 +386,11 @@ impl View {
         Ok(written.filter(|(main, at_ms)| *main == revision && *at_ms != 0).map(|(_, at_ms)| at_ms))
     }
 
+    /// Whether history goes on after this revision without having it.
+    pub(crate) fn is_skipped(&self, revision: Revision) -> bool {
+        revision > 1 && matches!(self.root.values.store.written_at(revision), Ok(Some((next, _))) if next > revision)
+    }
+
     /// The newest revision that was surely reached at a log time, as coarse as compaction goes by; `None` if history
     /// does not go back that far.
     #[must_use]

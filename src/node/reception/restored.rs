@@ -1,7 +1,8 @@
 //! A member's answers to others while a cluster forms from a backup, and afterwards to those that come late.
 //!
 //! Invariants: a voter's place goes only to the data directory that it was made for, or to a newcomer if nobody has had
-//! it; having the backup lets a member in only under a name that is still awaited. It must not know who founds.
+//! it; having the backup lets a member in only under a name that is still awaited. It must not know how the
+//! founder is chosen.
 
 use super::{Answer, Card, JOIN, Reception, Told, Visitor};
 use crate::node::restore_mark::{Mark, Phase};
@@ -32,7 +33,7 @@ pub(in crate::node) struct Report {
     /// The label of its origin, and a proof of that origin. Both are empty if it was not restored.
     pub(in crate::node) label: String,
     pub(in crate::node) proof: Option<Proof>,
-    /// Whether it still waits for the member that asks.
+    /// Whether the answering member has the asking member's name in `Mark::awaited`. Always false in a question.
     pub(in crate::node) is_awaiting_you: bool,
 }
 
@@ -52,10 +53,10 @@ impl RestoreState {
 }
 
 impl Card {
-    /// The id that a restored cluster gives to this member. Copies of one restored directory share their drawn id, but
+    /// The id that a restored cluster gives to this member. Copies of one restored directory share their random id, but
     /// each makes its own key.
     pub(in crate::node) fn restored_id(&self, key: u128) -> MemberId {
-        self.node_id ^ u64::try_from(key >> 76).unwrap_or_default() | 1
+        (self.node_id ^ u64::try_from(key >> 76).unwrap_or_default()) | 1
     }
 }
 
@@ -118,7 +119,10 @@ impl Reception {
         Told::of(Answer::Report(Report { is_awaiting_you, ..self.report() }))
     }
 
-    /// Gives a restored or empty member its place. That needs no leader if the founder has made one for it.
+    /// Admits a restored or empty member to this cluster, and answers with its member id.
+    ///
+    /// A member that the founder has registered with its key needs no membership change, so it can join before there
+    /// is a leader. Admitting any other member takes a leader.
     pub(super) async fn welcome_restored(&self, other: Report, visitor: Visitor) -> Result<Told, String> {
         let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.mark(), visitor.key) else {
             return Err(format!("{} serves no restored cluster", self.0.card.name));

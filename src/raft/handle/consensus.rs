@@ -289,6 +289,7 @@ impl Consensus {
         consensus.0.tasks.spawn_until_stop("membership", consensus.clone().do_what_is_due());
         consensus.0.tasks.spawn_until_stop("comparison", consensus.clone().compare_states());
         consensus.0.tasks.spawn_until_stop("staged backups", consensus.clone().fetch_staged());
+        consensus.0.tasks.spawn_until_stop("past restores", consensus.clone().sweep_staged());
         consensus.0.tasks.spawn_until_stop("repair", consensus.clone().repair());
         Ok(consensus)
     }

@@ -4,7 +4,7 @@
 //! names the digest activates it: each member, as it applies that entry, goes on with the backup's state.
 //! A member that applies the entry without having the file asks the others for it, and waits. Invariants:
 //! a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged file stays
-//! for as long as its entry is in the log.
+//! until its entry is purged here and applied by every member.
 
 use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
@@ -32,6 +32,7 @@ const PREPARED: Duration = Duration::from_secs(120);
 
 /// A member that does not answer in this time is not sent the backup.
 const REACH: Duration = Duration::from_secs(5);
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// A backup that is staged here.
 #[derive(Debug, Clone, Copy)]
@@ -125,7 +126,7 @@ impl Consensus {
         join_all(sent).await.into_iter().flatten().collect()
     }
 
-    /// A majority is enough, unless a member may be of 0.2.0: that release can hang if it restarts without the file.
+    /// A majority is enough, unless a member may run 0.2.0: that release can hang if it restarts without the file.
     pub(crate) fn ensure_staged_enough(&self, missing_voters: &[String]) -> Result<(), Failure> {
         let can_catch_up = self.reader().view().feature_level() >= FEATURE_LEVEL_0_3;
         let spare = if can_catch_up { self.voters().len().saturating_sub(1) / 2 } else { 0 };
@@ -150,7 +151,9 @@ impl Consensus {
     pub(super) async fn stage_here(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
         let (snapshots, applier) = (self.snapshots().clone(), self.link().applier.clone());
         let digest = import.summary().digest;
-        self.unstage_unless_logged(move |staged| *staged != digest).await;
+        if self.have_all_applied(self.state().purged).await {
+            self.unstage_unless_logged(move |staged| *staged != digest).await;
+        }
         snapshots.blocking(move || import.stage()).await?;
         match snapshots.prepare(&applier, (namespace, digest)).await {
             Ok(_) => {}
@@ -189,6 +192,29 @@ impl Consensus {
         let (Some(raw), Some(member)) = (raw, self.member(to)) else { return Ok(false) };
         let file = (digest, raw.length());
         self.send_staged_to(Peer { id: to, member }, file, Purpose::Stage).await.map(|()| true)
+    }
+
+    async fn have_all_applied(&self, index: Option<u64>) -> bool {
+        if index.is_none() {
+            return true;
+        }
+        let about = self.about_members(SWEEP_EVERY).await;
+        self.members().keys().all(|id| about.get(id).is_some_and(|about| about.applied >= index))
+    }
+
+    /// Removes the files of past restores. A member that has logged a restore but lacks its file cannot be helped by a
+    /// snapshot, so the file stays until every member has applied the entry.
+    pub(super) async fn sweep_staged(self) {
+        loop {
+            tokio::time::sleep(SWEEP_EVERY).await;
+            let oldest = self.snapshots().staging().activated.lock().values().min().copied();
+            if let Some(index) = oldest
+                && oldest <= self.state().purged
+                && self.have_all_applied(oldest).await
+            {
+                self.snapshots().unstage(index).await;
+            }
+        }
     }
 
     /// Asks the others for files that an entry names and that are not here. Until Raft ends.

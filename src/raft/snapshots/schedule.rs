@@ -19,10 +19,7 @@ impl Snapshots {
             let asked = tokio::select! {
                 () = self.due.notified() => raft.trigger().snapshot().await,
                 Ok(()) = newest.changed() => match self.purgeable().await {
-                    Some(index) => {
-                        self.unstage(index).await;
-                        raft.trigger().purge_log(index).await
-                    }
+                    Some(index) => raft.trigger().purge_log(index).await,
                     None => Ok(()),
                 },
             };

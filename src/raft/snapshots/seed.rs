@@ -71,9 +71,10 @@ pub(crate) fn plant_with(
     Ok(summary)
 }
 
-/// Names the voters of a planted cluster before its founder first starts. Does nothing if the log has entries.
+/// Writes a restored cluster's voters as log entry 1, before its founder first starts Raft. Does nothing if the log
+/// already has entries, so it can be repeated after a crash.
 ///
-/// No joint configuration is needed: the planted sole voter has never run, so it cannot have decided anything.
+/// No joint configuration is needed: the single voter that `plant` wrote has never run, so it has committed nothing.
 pub(crate) fn plant_voters(wal: &Wal, founder: MemberId, voters: BTreeMap<MemberId, Member>) -> Result<(), Fault> {
     if wal.last_index().is_some_and(|last| last > 0) {
         return Ok(());

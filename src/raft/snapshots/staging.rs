@@ -45,9 +45,12 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Waits until applying is stuck for lack of a backup's file, and withdraws the request for that file.
+    /// Returns once apply is blocked on a restore entry whose backup file is not on this member.
+    ///
+    /// Clears the request for that file, because the caller cancels the blocked apply. Applying the entry again
+    /// repeats the request.
     pub(crate) async fn wait_for_missing_backup(&self) {
-        // The sender lives as long as this does.
+        // This cannot fail, because `self` owns the sender.
         drop(self.staging().wanted.subscribe().wait_for(Option::is_some).await);
         self.staging().wanted.send_replace(None);
     }
@@ -56,7 +59,7 @@ impl Snapshots {
         self.staging().activated.lock().insert(digest, index);
     }
 
-    /// The log up to here is purged: what its entries named is not needed any more.
+    /// Removes the files that entries up to `purged` named.
     pub(crate) async fn unstage(&self, purged: u64) {
         let old: Vec<Digest> = {
             let mut activated = self.staging().activated.lock();
