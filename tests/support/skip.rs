@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "each test program uses a part")]
 
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 /// Reports that `what` is not tested. With `TENURE_FAULTS_REQUIRED` set, the test fails instead.
@@ -14,7 +15,8 @@ pub(crate) fn skipped(what: &str, why: &str) {
 
 pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    std::env::split_paths(&path)
+        .any(|folder| folder.join(program).metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0))
 }
 
 /// Reports `what` as skipped and returns true if `program` is not installed.

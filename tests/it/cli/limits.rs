@@ -53,5 +53,9 @@ fn sizes_and_limits_are_the_real_ones() {
     std::fs::write(shell.path("big.env"), format!("\n\nA={}", "x".repeat(2_000_000))).unwrap();
     assert_refused(&shell, "$TENURE import big.env", &["value", "2000000", "line 3", "max-request-bytes"]);
     shell.script("seq 12345 | sed 's/$/=/' | $TENURE import --from env --prefix r/").ok();
-    assert_refused(&shell, "$TENURE revert r/ --to 1 --yes", &["revert would change 12345 keys", "10000"]);
+    assert_refused(
+        &shell,
+        "$TENURE revert r/ --to 1 --yes --timeout 60s",
+        &["revert would change 12345 keys", "10000"],
+    );
 }
