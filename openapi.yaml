@@ -3639,6 +3639,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/cluster   # → 200 {"id":…"quorum":1,"tolerates":0,"healthy":true…
       parameters:
+        - $ref: '#/components/parameters/UserNamespace'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -3676,6 +3677,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/cluster/members   # → 200 {"members":[…
       parameters:
+        - $ref: '#/components/parameters/UserNamespace'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -3781,6 +3783,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/cluster/members/n1   # → 200 {"id":…
       parameters:
+        - $ref: '#/components/parameters/UserNamespace'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4300,6 +4303,75 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/auth/oidc:
+    post:
+      operationId: authOidc
+      tags: [users]
+      summary: Sign in with the identity provider
+      description: |
+        The member runs the provider's device flow for you. Send `{}`, and show `verification_uri` and `user_code` to the user.
+        Then send `device_code` every `interval_ms`, to any member, until the answer is no longer 202. After `slow-down`, wait
+        five seconds longer each time. If the provider cannot be reached, the answer is 503 `not-ready`.
+      x-curl: |
+        curl --json '{}' localhost:2379/v1/auth/oidc   # → 409 {…"code":"auth-off"…
+      parameters:
+        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/OidcLogin' }
+            examples:
+              one: { value: { device_code: GmRhmhcxhwAz, cookie: true } }
+      responses:
+        '200':
+          description: The provider's token, for the header `Authorization`, behind `Bearer `.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+            Set-Cookie:
+              description: With `cookie`, the token for a browser.
+              schema: { type: string }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/LoginResult' }
+              examples:
+                one: { value: { token: eyJhbGciOi, expires_at: '2026-01-01T20:00:00.000Z' } }
+        '202':
+          description: The user has not confirmed yet.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/OidcChallenge' }
+              examples:
+                one: { value: { state: pending, device_code: GmRhmhcxhwAz, user_code: WDJB-MJHT, verification_uri: 'https://id.example.com/device', interval_ms: 5000 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/AuthOff' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
   /v1/auth/logout:
     post:
       operationId: authLogout
@@ -4435,6 +4507,56 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+  /v1/auth/who:
+    post:
+      operationId: authWho
+      tags: [users]
+      summary: Who may do something
+      description: |
+        Lists the roles that give all or part of a right, with their users and the identity provider's claims. This is for root;
+        `on-call` and `operator` may ask about `operate`. Name the action and its target as for `authCheck`, without `user`.
+      x-curl: |
+        curl --json '{"action":"read","prefix":"payroll/"}' localhost:2379/v1/auth/who   # → 200 {"grants":[…
+      parameters:
+        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/AuthCheck' }
+            examples:
+              one: { value: { action: read, prefix: payroll/ } }
+      responses:
+        '200':
+          description: The roles, by name.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/GrantList' }
+              examples:
+                one: { value: { grants: [{ role: hr, namespace: default, covers: all, users: [ann], oidc_claims: ['groups=hr'] }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
   /v1/users:
     get:
       operationId: userList
@@ -4481,7 +4603,8 @@ paths:
       summary: Make a user
       description: |
         Without a password it comes in by a certificate of its name, or by a named token. Besides those of `/v1/roles`
-        there are the roles `root`, `reader`, `backup` and `operator`.
+        there are the roles `root`, `reader`, `backup`, `on-call` and `operator`, which amounts to root. An empty password counts
+        as none, and is refused for root. A name that looks like an existing one is refused.
       x-curl: |
         curl --json '{"name":"ann","password":"s3cret","roles":["reader"]}' localhost:2379/v1/users   # → 201 {"name":"ann",…
       parameters:
@@ -4528,6 +4651,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
   /v1/users/{name}:
     parameters:
       - name: name
@@ -4546,6 +4670,10 @@ paths:
       x-curl: |
         curl localhost:2379/v1/users/ann   # → 200 {"name":"ann","roles":["reader"],"has_password":true}
       parameters:
+        - name: details
+          in: query
+          description: Add the user's `rules` and `holdings`.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Namespace'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -4582,6 +4710,7 @@ paths:
       summary: Change a user's password or roles
       description: |
         Both at once or not at all; `roles` are those it has from then on. A new password ends all tokens of the user.
+        Any user may change their own password: with `current_password`, or in a request that is authenticated by it.
       x-curl: |
         curl -X PATCH --json '{"roles":["reader","backup"]}' localhost:2379/v1/users/ann   # → 200
       parameters:
@@ -4628,15 +4757,20 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
     delete:
       operationId: userDelete
       tags: [users]
       summary: Remove a user
       description: |
-        Ends its tokens, too.
+        Ends the user's tokens too. Leases and claims last until they expire. `holdings` lists all of these.
       x-curl: |
         curl -X DELETE localhost:2379/v1/users/ann   # → 200 {"deleted":1,…
       parameters:
+        - name: all
+          in: query
+          description: Also end the user's leases, with their keys and claims. This also works after the user was removed.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Namespace'
         - $ref: '#/components/parameters/DryRun'
         - $ref: '#/components/parameters/Timeout'
@@ -4763,6 +4897,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
   /v1/roles/{name}:
     parameters:
       - name: name
@@ -4877,6 +5012,61 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+    patch:
+      operationId: rolePatch
+      tags: [users]
+      summary: Grant or revoke rights, or rename a role
+      description: |
+        All at once or not at all. Name a right to revoke exactly as it was granted, or the answer is 400. A renamed role keeps its
+        users, but rules in `oidc-roles` are not changed.
+      x-curl: |
+        curl -X PATCH --json '{"grant":[{"actions":["take"],"locks":"deploy"}]}' localhost:2379/v1/roles/app   # → 200
+      parameters:
+        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/RolePatch' }
+            examples:
+              one: { value: { grant: [{ actions: [take], locks: deploy }] } }
+      responses:
+        '200':
+          description: The role as it is now.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Role' }
+              examples:
+                one: { value: { name: app, rules: [{ actions: [take], locks: deploy }], builtin: false } }
+            application/vnd.tenure.dry-run+json:
+              schema: { $ref: '#/components/schemas/DryRun' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/RoleNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/AccountExists' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
     delete:
       operationId: roleDelete
       tags: [users]
@@ -5012,6 +5202,7 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
   /v1/tokens/{id}:
     parameters:
       - name: id
@@ -5306,10 +5497,12 @@ paths:
       operationId: statusGet
       tags: [maintenance]
       summary: This member's state
-      description: The facts of the member that answers. Needs no leader.
+      description: The facts of the member that answers. Needs no leader. In a namespace, revisions and counts are that namespace's.
       x-curl: |
         curl 'localhost:2379/v1/status?pretty'   # → 200
       parameters:
+        - $ref: '#/components/parameters/UserNamespace'
+        - $ref: '#/components/parameters/Namespace'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5329,6 +5522,7 @@ paths:
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '406': { $ref: '#/components/responses/NotAcceptable' }
         '429': { $ref: '#/components/responses/Throttled' }
@@ -6101,6 +6295,12 @@ components:
       description: How the key is written in the path.
       schema: { type: string, enum: [percent, base64url], default: percent }
       example: percent
+    UserNamespace:
+      name: Tenure-User-Namespace
+      in: header
+      description: The namespace of your account. It is tried if the cluster does not know your password or certificate.
+      schema: { type: string }
+      example: team-b
     NameEncoding:
       name: name_encoding
       in: query
@@ -8095,6 +8295,7 @@ components:
           $ref: '#/components/schemas/Revision'
         at: { type: string, format: date-time }
         by: { type: string }
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
       oneOf:
         - required: [key]
@@ -8258,6 +8459,7 @@ components:
           const: true
         keys: { $ref: '#/components/schemas/TriedKeys' }
         watched: { $ref: '#/components/schemas/Watched' }
+        holdings: { $ref: '#/components/schemas/Holdings' }
       additionalProperties: false
 
     ListResult:
@@ -8403,6 +8605,7 @@ components:
         by:
           description: The user whose request it was, if it had one.
           type: string
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
         initial:
           description: Part of the state that the stream begins with.
           const: true
@@ -8484,6 +8687,7 @@ components:
         by:
           description: The user whose request it was, if it had one.
           type: string
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
@@ -8524,6 +8728,7 @@ components:
         by:
           description: The user whose request it was, if it had one.
           type: string
+        by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
@@ -9165,13 +9370,17 @@ components:
         roles: { type: array, items: { type: string } }
         via: { enum: [token, cookie, password, mtls, null] }
         namespace: { $ref: '#/components/schemas/NamespaceName' }
+        user_namespace:
+          description: The namespace that has the user's account.
+          type: string
+        rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
       additionalProperties: false
     AuthCheck:
-      description: The action, and what a rule would name it for; `admin`, `operate` and `backup` name nothing.
+      description: The action, and what a rule would name it for; `admin`, `operate`, `on-call` and `backup` name nothing.
       type: object
       required: [action]
       properties:
-        action: { enum: [read, write, lock, admin, operate, backup] }
+        action: { enum: [read, write, take, lock, admin, operate, on-call, backup] }
         user: { type: string, minLength: 1 }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
@@ -9200,6 +9409,12 @@ components:
         name: { type: string, minLength: 1 }
         roles: { type: array, items: { type: string } }
         has_password: { type: boolean }
+        last_login_at:
+          description: When the user last authenticated in any way, to within an hour. Missing if that was never recorded.
+          type: string
+          format: date-time
+        rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+        holdings: { $ref: '#/components/schemas/Holdings' }
       additionalProperties: false
     UserList:
       type: object
@@ -9221,16 +9436,18 @@ components:
       properties:
         password: { type: string }
         roles: { type: array, items: { type: string } }
+        current_password: { type: string }
       additionalProperties: false
     Rule:
       description: |
         What may be done, and to what: one of `key`, `prefix`, `start` with or without `end`, `all`, `locks`,
-        `semaphores` and `elections`. `lock` is to take, see and release; `admin`, `operate` and `backup` are of roles
-        that are always there.
+        `semaphores` and `elections`. `take` is to see claims, and to make and end one's own; on keys it is for the locks and
+        elections of etcd's clients. `lock` also ends other users' claims. `admin`, `operate`, `on-call` and `backup` belong to
+        roles that are always there.
       type: object
       required: [actions]
       properties:
-        actions: { type: array, minItems: 1, items: { enum: [read, write, lock, admin, operate, backup] } }
+        actions: { type: array, minItems: 1, items: { enum: [read, write, take, lock, admin, operate, on-call, backup] } }
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         prefix: { type: string }
@@ -9266,6 +9483,74 @@ components:
       properties:
         name: { type: string, minLength: 1, maxLength: 256 }
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+      additionalProperties: false
+    AuthorNamespace:
+      description: The namespace of the account in `by`, if that differs from the key's. It is `default` for a user of the cluster.
+      type: string
+    Holdings:
+      description: A user's named tokens and leases, and the claims on those leases.
+      type: object
+      required: [tokens, leases, claims, more]
+      properties:
+        tokens: { type: array, items: { $ref: '#/components/schemas/NamedToken' } }
+        leases: { type: array, items: { type: string } }
+        claims:
+          type: array
+          items:
+            type: object
+            required: [kind, name]
+            properties:
+              kind: { enum: [lock, semaphore, election] }
+              name: { type: string }
+            additionalProperties: false
+        more: { type: integer, minimum: 0, description: Leases and claims beyond the first thousand of each. }
+      additionalProperties: false
+    GrantList:
+      type: object
+      required: [grants]
+      properties:
+        grants:
+          type: array
+          items:
+            type: object
+            required: [role, namespace, covers]
+            properties:
+              role: { type: string }
+              namespace: { type: string }
+              covers:
+                description: All of the keys, some of them, or all through a backup or an added member.
+                enum: [all, part, indirect]
+              users:
+                description: Missing for the cluster's roles if a namespace's root asks, as is `oidc_claims`.
+                type: array
+                items: { type: string }
+              oidc_claims: { type: array, items: { type: string } }
+            additionalProperties: false
+      additionalProperties: false
+    OidcLogin:
+      type: object
+      properties:
+        device_code: { type: string }
+        cookie: { type: boolean, description: Also set a cookie. }
+      additionalProperties: false
+    OidcChallenge:
+      description: Only the first answer has more than `state`.
+      type: object
+      required: [state]
+      properties:
+        state: { enum: [pending, slow-down] }
+        device_code: { type: string }
+        user_code: { type: string }
+        verification_uri: { type: string }
+        interval_ms: { type: integer, minimum: 0 }
+      additionalProperties: false
+    RolePatch:
+      type: object
+      minProperties: 1
+      properties:
+        grant: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+        revoke: { type: array, items: { $ref: '#/components/schemas/Rule' } }
+        name: { type: string, minLength: 1, maxLength: 256 }
       additionalProperties: false
     RolePut:
       type: object

@@ -39,7 +39,8 @@ provider() {
 }
 serve() {
     "$TENURE_BIN" serve --data-dir "$work/data" --listen-client "$member" --listen-peer "127.0.0.1:$((port + 2))" \
-        --log-level warn --oidc-issuer "$issuer" --oidc-client-id tenure --oidc-roles 'groups=platform:root; sub=*:reader' \
+        --log-level warn --oidc-issuer "$issuer" --oidc-client-id tenure \
+        --oidc-roles 'groups=platform:root; sub=*:reader; sub=tina:dev@team' \
         --audit-log "$work/audit.log" >>"$work/member.log" 2>&1 &
     running[member]=$!
     until_true curl -sf "$member/readyz"
@@ -91,6 +92,24 @@ expect 'oidc:ann' "$TENURE_BIN" whoami
 "$TENURE_BIN" put app/a 1 >/dev/null
 until_true grep -q '"user":"oidc:ann".*"operation":"kvPut"' "$work/audit.log"
 anns=$(token)
+
+# A rule gives a role in one namespace. This user signs in over REST, as a browser would.
+for name in team other; do
+    "$TENURE_BIN" namespace create "$name" >/dev/null
+    "$TENURE_BIN" --ns "$name" role set dev --write app/ --take-lock deploy >/dev/null
+done
+expect 'sub=tina' "$TENURE_BIN" --ns team can write --who app/
+challenge=$(curl -sf --json '{}' "$member/v1/auth/oidc?ns=team")
+field() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p"; }
+poll() { curl -si --json "{\"device_code\":\"$(field device_code <<<"$challenge")\",\"cookie\":true}" "$member/v1/auth/oidc?ns=team"; }
+expect '"pending"' poll
+node "$tools/confirm.mjs" "$(field verification_uri <<<"$challenge")" tina
+tinas=$(poll | sed -n 's/.*tenure_session=\([^;]*\).*/\1/p')
+expect 'created' "$TENURE_BIN" --token "$tinas" --ns team put app/a 1
+expect 'locked' "$TENURE_BIN" --token "$tinas" --ns team lock deploy -- echo locked
+expect 'permission denied' "$TENURE_BIN" --token "$tinas" --ns team put b 1
+expect 'permission denied' "$TENURE_BIN" --token "$tinas" --ns other put app/a 1
+expect '"status":401' poll
 
 # Somebody else has less, and an open watch ends with its token.
 expect 'logged in as oidc:bob, with the roles reader' login bob

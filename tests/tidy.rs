@@ -93,7 +93,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("prometheus_client", &["src/telemetry/", "src/api/mod.rs", "src/api/ops"]),
     ("tracing_subscriber", &["src/telemetry/"]),
     ("postcard", &["src/model/codec.rs"]),
-    ("quick_cache", &["src/machine/"]),
+    ("quick_cache", &["src/machine/", "src/service/auth/policy.rs"]),
     ("imbl", &["src/machine/"]),
     ("argon2", &["src/service/auth/"]),
     ("object_store", &["src/backup/place.rs"]),

@@ -4,7 +4,7 @@
 //! row, or it is refused and a test fails; what an operation does to keys is decided where it does it. What
 //! is open to anybody tells nothing of what is stored.
 
-use super::routes::Operation;
+use super::routes::{Operation, ROUTES};
 use crate::model::AuthRefusal;
 use crate::net::Client;
 use crate::net::tls::{Certificate, Naming};
@@ -32,8 +32,33 @@ impl Operation {
     /// Whether it is told whatever becomes of it: a log-in, or what looks after the store, its users or its members.
     pub(super) fn administers(self) -> bool {
         let is_for_all = matches!(self.admits(), Admits::Anybody | Admits::Users);
-        matches!(self, Self::AuthLogin | Self::AuthLogout | Self::SnapshotGet | Self::Compact)
-            || !is_for_all && self.mutates()
+        matches!(
+            self,
+            Self::AuthLogin | Self::AuthOidc | Self::AuthLogout | Self::UserPatch | Self::SnapshotGet | Self::Compact
+        ) || !is_for_all && self.mutates()
+    }
+
+    /// Whether the role `on-call` is enough for this operation of operators. None of these gives data to another host.
+    pub(super) fn is_on_call_duty(self) -> bool {
+        matches!(
+            self,
+            Self::MemberRemove
+                | Self::MemberPromote
+                | Self::LeaderMove
+                | Self::HashGet
+                | Self::ConfigGet
+                | Self::LogLevelPut
+        )
+    }
+
+    /// The name that a refusal has in the audit log, whichever API was used. etcd has one method for a key and for a range.
+    pub(super) fn name_action(self) -> &'static str {
+        let operation = match self {
+            Self::KvHead | Self::KvList => Self::KvGet,
+            Self::KvDeleteRange => Self::KvDelete,
+            other => other,
+        };
+        ROUTES[operation.index()].operation_id
     }
 
     pub(crate) fn reach(self) -> Reach {
@@ -44,22 +69,23 @@ impl Operation {
             | Self::Health
             | Self::Metrics
             | Self::AuthWays
+            | Self::AuthOidc
             | Self::AuthLogin
             | Self::AuthGet
             | Self::AuthPut
             | Self::UserList
             | Self::UserAdd
-            | Self::UserPatch
             | Self::UserDelete
             | Self::RoleList
             | Self::RoleAdd
             | Self::RolePut
+            | Self::RolePatch
             | Self::RoleDelete
             | Self::TokenList
             | Self::TokenAdd
             | Self::TokenDelete => Reach::Namespace,
             // Any user may ask for these, too.
-            Self::ClusterGet | Self::MemberList | Self::MemberGet | Self::StatusGet => Reach::Cluster,
+            Self::ClusterGet | Self::MemberList | Self::MemberGet => Reach::Cluster,
             _ => match self.admits() {
                 Admits::Anybody => Reach::Member,
                 Admits::Users => Reach::Namespace,
@@ -80,7 +106,7 @@ impl Operation {
             | Self::OpenapiYaml
             | Self::OpenapiJson
             | Self::Root
-            | Self::AuthWays
+            | Self::AuthWays | Self::AuthOidc
             | Self::AuthLogin => Admits::Anybody,
             Self::KvGet
             | Self::KvHead
@@ -141,8 +167,10 @@ impl Operation {
             // Whoever may be in it may see what it has.
             | Self::NamespaceGet
             | Self::AuthCheck
-            // One's own record and roles may be seen: the auth tables decide.
+            | Self::AuthWho
+            // One's own record and roles may be seen, and one's own password changed: the auth tables decide.
             | Self::UserGet
+            | Self::UserPatch
             | Self::RoleGet
             | Self::Compact => Admits::Users,
             Self::Restore
@@ -150,11 +178,10 @@ impl Operation {
             | Self::AuthPut
             | Self::UserList
             | Self::UserAdd
-            | Self::UserPatch
             | Self::UserDelete
             | Self::RoleList
             | Self::RoleAdd
-            | Self::RolePut
+            | Self::RolePut | Self::RolePatch
             | Self::RoleDelete
             | Self::TokenList
             | Self::TokenAdd
@@ -238,6 +265,58 @@ pub(super) fn known_method(path: &str) -> Option<(&'static str, &'static str)> {
         let method = methods.iter().find(|known| **known == method)?;
         Some((*service, *method))
     })
+}
+
+/// The operation of REST that does what a method of etcd's does.
+pub(super) fn find_rest_operation(method: &str) -> Option<Operation> {
+    Some(match method {
+        "Range" | "RangeStream" => Operation::KvGet,
+        "Put" => Operation::KvPut,
+        "DeleteRange" => Operation::KvDelete,
+        "Txn" => Operation::Txn,
+        "Compact" => Operation::Compact,
+        "Watch" => Operation::WatchGet,
+        "LeaseGrant" => Operation::LeaseGrant,
+        "LeaseRevoke" => Operation::LeaseRevoke,
+        "LeaseKeepAlive" => Operation::LeaseKeepalive,
+        "LeaseTimeToLive" => Operation::LeaseGet,
+        "LeaseLeases" => Operation::LeaseList,
+        "MemberList" => Operation::MemberList,
+        "MemberAdd" => Operation::MemberAdd,
+        "MemberRemove" => Operation::MemberRemove,
+        "MemberUpdate" => Operation::MemberPatch,
+        "MemberPromote" => Operation::MemberPromote,
+        "Status" => Operation::StatusGet,
+        "Snapshot" => Operation::SnapshotGet,
+        "MoveLeader" => Operation::LeaderMove,
+        "Hash" | "HashKV" => Operation::HashGet,
+        "Authenticate" => Operation::AuthLogin,
+        "AuthEnable" | "AuthDisable" => Operation::AuthPut,
+        "UserAdd" => Operation::UserAdd,
+        "UserGet" => Operation::UserGet,
+        "UserList" => Operation::UserList,
+        "UserDelete" => Operation::UserDelete,
+        "UserChangePassword" | "UserGrantRole" | "UserRevokeRole" => Operation::UserPatch,
+        "RoleAdd" => Operation::RoleAdd,
+        "RoleGet" => Operation::RoleGet,
+        "RoleList" => Operation::RoleList,
+        "RoleDelete" => Operation::RoleDelete,
+        "RoleGrantPermission" | "RoleRevokePermission" => Operation::RolePatch,
+        "Lock" => Operation::LockAcquire,
+        "Unlock" => Operation::LockRelease,
+        "Campaign" => Operation::ElectionCampaign,
+        "Proclaim" => Operation::ElectionProclaim,
+        "Leader" => Operation::ElectionGet,
+        "Observe" => Operation::ElectionObserve,
+        "Resign" => Operation::ElectionResign,
+        _ => return None,
+    })
+}
+
+/// As `Operation::is_on_call_duty`.
+pub(super) fn is_on_call_method(path: &str) -> bool {
+    let method = path.rsplit('/').next().unwrap_or_default();
+    matches!(method, "Defragment" | "Downgrade") || find_rest_operation(method).is_some_and(Operation::is_on_call_duty)
 }
 
 /// As `Operation::administers`.

@@ -8,9 +8,10 @@ use super::problem::{Around, Problem};
 use super::routes::{Found, Operation, ROUTES};
 use super::status::Code;
 use super::until::{Last, until};
-use super::{State, addressed, browser, console, limits, ops, rest};
+use super::{State, addressed, browser, console, limits, ops, refusal, rest};
 use crate::env::Entropy;
 use crate::model::limits::{CONNECTIONS_MAX, TIMEOUT_DEFAULT_MS};
+use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{Caller, ClaimKind, Failure};
 use crate::net::{NoPlace, Unprotected};
 use crate::service::audit::{Ending, Request as Told, Trail};
@@ -234,8 +235,7 @@ enum Routed<T> {
     Preflight(hyper::Response<Body>),
 }
 
-/// Who asks, if such an operation may be asked for at all, and in which namespace. What is open to anybody does not look
-/// who it is.
+/// Who asks, and in which namespace. What is open to anybody does not look who it is.
 async fn caller(
     parts: &Parts,
     operation: Operation,
@@ -266,19 +266,28 @@ async fn caller(
     let credentials = credentials.or_certificate(&parts.extensions, state.options.client_naming);
     credentials.tell(trail);
     let named = named.filter(|_| reach == Reach::Namespace);
-    let entered = state.service.try_enter(named, credentials.shown(), client(&parts.extensions)).await;
-    if let Some(trail) = trail {
-        entered
-            .as_ref()
-            .map_or_else(|refusal| trail.failed(&refusal.to_failure()), |(bearer, _)| trail.identified(&bearer.caller));
+    let home = parts.headers.get(USER_NAMESPACE_HEADER).and_then(|name| name.to_str().ok());
+    let entered = state.service.try_enter(named, home, credentials.shown(), client(&parts.extensions)).await;
+    match (trail, &entered) {
+        (Some(trail), Ok((bearer, service))) => service.audit_caller(trail, &bearer.caller, credentials.shown()),
+        (Some(trail), Err(refusal)) => trail.failed(&refusal.to_failure()),
+        (None, _) => {}
     }
     let (bearer, service) = entered.map_err(limits::explain_entry)?;
     let service = if reach == Reach::Namespace { service } else { state.service.clone() };
     if let (Some(trail), Some(name)) = (trail, service.namespace()) {
         trail.within(name);
     }
-    service.admit_caller(&bearer.caller, admits, Duration::from_millis(TIMEOUT_DEFAULT_MS)).await?;
     Ok((bearer, service))
+}
+
+/// Checks that the caller may ask for such an operation at all.
+async fn admit(Call { operation, service, caller, .. }: &Call) -> Result<(), Failure> {
+    let admits = operation.admits();
+    // What any user may see of the cluster is open to a namespace's users too.
+    let home = (admits == Admits::Users && operation.reach() == Reach::Cluster).then(|| service.find_home(caller));
+    let timeout = Duration::from_millis(TIMEOUT_DEFAULT_MS);
+    home.as_ref().unwrap_or(service).admit_for_duty(caller, admits, operation.is_on_call_duty(), timeout).await
 }
 
 /// What the audit log is to know of a request for one of the operations, whether it gets that far or not.
@@ -293,14 +302,16 @@ fn begin(
         Ok(Routed::Preflight(_)) => return None,
         Err((index, _)) => Operation::at(*index)?,
     };
-    state.service.audit().begin(|| Told {
+    let trail = state.service.audit().begin(|| Told {
         api: "rest",
         operation: ROUTES[operation.index()].operation_id,
         address: client(&parts.extensions),
         request_id,
         administers: operation.administers(),
         is_public: operation.admits() == Admits::Anybody,
-    })
+    })?;
+    trail.note_action(operation.name_action());
+    Some(trail)
 }
 
 fn ending(status: StatusCode, mutates: bool) -> Ending {
@@ -354,6 +365,11 @@ fn other_method(method: &Method, path: &str, methods: &[&'static str]) -> Proble
 async fn run(mut call: Call) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
     let (operation, request_id) = (call.operation, call.request_id.clone());
+    if let Err(failure) = admit(&call).await {
+        // This answer does not carry the revision of a namespace that the caller may be a stranger to.
+        let problem = Box::pin(refusal::explain(&mut call, failure.into())).await;
+        return fail(&state, problem, &request_id, operation.mutates(), false);
+    }
     let outcome = match AssertUnwindSafe(perform(&mut call)).catch_unwind().await {
         Ok(outcome) => outcome,
         Err(_) => {
@@ -369,6 +385,7 @@ async fn run(mut call: Call) -> hyper::Response<Body> {
             response
         }
         Err(problem) => {
+            let problem = Box::pin(refusal::explain(&mut call, problem)).await;
             let mut problem = limits::explain(problem, operation, &service);
             if let Some(name) = service.namespace() {
                 problem = problem.within(name).header_or(service.header());
@@ -466,6 +483,8 @@ async fn perform_other(call: &mut Call) -> Outcome {
         Operation::AuthLogout => rest::auth::logout(call).await,
         Operation::AuthWhoami => rest::auth::whoami(call).await,
         Operation::AuthCheck => rest::auth::check(call).await,
+        Operation::AuthWho => rest::auth::who(call).await,
+        Operation::AuthOidc => rest::oidc::post(call).await,
         Operation::UserList => rest::accounts::users(call).await,
         Operation::UserAdd => rest::accounts::add_user(call).await,
         Operation::UserGet => rest::accounts::user(call).await,
@@ -475,6 +494,7 @@ async fn perform_other(call: &mut Call) -> Outcome {
         Operation::RoleAdd => rest::accounts::add_role(call).await,
         Operation::RoleGet => rest::accounts::role(call).await,
         Operation::RolePut => rest::accounts::put_role(call).await,
+        Operation::RolePatch => rest::accounts::patch_role(call).await,
         Operation::RoleDelete => rest::accounts::delete_role(call).await,
         Operation::TokenList => rest::accounts::tokens(call).await,
         Operation::TokenAdd => rest::accounts::add_token(call).await,

@@ -20,6 +20,7 @@ mod limits;
 mod ops;
 mod problem;
 mod receive;
+mod refusal;
 mod rest;
 mod routes;
 mod status;

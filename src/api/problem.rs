@@ -79,6 +79,10 @@ impl Problem {
         self.0.cause.take()
     }
 
+    pub(crate) fn cause(&self) -> Option<&Failure> {
+        self.0.cause.as_ref()
+    }
+
     pub(crate) fn text(mut self, name: &str, value: &str) -> Self {
         self.0.members.text(name, value);
         self

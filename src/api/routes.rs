@@ -94,9 +94,11 @@ routes! {
     AuthPut PUT "/v1/auth" "authPut",
     AuthWays GET "/v1/auth/login" "authWays",
     AuthLogin POST "/v1/auth/login" "authLogin",
+    AuthOidc POST "/v1/auth/oidc" "authOidc",
     AuthLogout POST "/v1/auth/logout" "authLogout",
     AuthWhoami GET "/v1/auth/whoami" "authWhoami",
     AuthCheck POST "/v1/auth/check" "authCheck",
+    AuthWho POST "/v1/auth/who" "authWho",
     UserList GET "/v1/users" "userList",
     UserAdd POST "/v1/users" "userAdd",
     UserGet GET "/v1/users/{name}" "userGet",
@@ -106,6 +108,7 @@ routes! {
     RoleAdd POST "/v1/roles" "roleAdd",
     RoleGet GET "/v1/roles/{name}" "roleGet",
     RolePut PUT "/v1/roles/{name}" "rolePut",
+    RolePatch PATCH "/v1/roles/{name}" "rolePatch",
     RoleDelete DELETE "/v1/roles/{name}" "roleDelete",
     TokenList GET "/v1/tokens" "tokenList",
     TokenAdd POST "/v1/tokens" "tokenAdd",
@@ -163,7 +166,7 @@ impl Operation {
         use Operation::{AuthLogin, AuthLogout, AuthPut, RoleAdd, RoleDelete, RolePut};
         use Operation::{TokenAdd, TokenDelete, UserAdd, UserDelete, UserPatch};
         matches!(self, AuthPut | AuthLogin | AuthLogout | UserAdd | UserPatch | UserDelete)
-            || matches!(self, RoleAdd | RolePut | RoleDelete | TokenAdd | TokenDelete)
+            || matches!(self, RoleAdd | RolePut | Self::RolePatch | RoleDelete | TokenAdd | TokenDelete)
     }
 
     fn changes_claims(self) -> bool {

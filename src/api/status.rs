@@ -409,6 +409,7 @@ fn unauthorized(refusal: &AuthRefusal, members: &mut Writer) -> Code {
         | AuthRefusal::Unacceptable(_)
         | AuthRefusal::OldRevision
         | AuthRefusal::Failed => Code::Unauthenticated,
+        AuthRefusal::TooMany { .. } if refusal.is_lasting_limit() => Code::LimitReached,
         AuthRefusal::TooMany { .. } => Code::Throttled,
         AuthRefusal::NotEnabled => Code::AuthOff,
         AuthRefusal::RootUserMissing | AuthRefusal::RootRoleMissing | AuthRefusal::RootIsNeeded => Code::RootNeeded,

@@ -35,13 +35,17 @@ pub(super) struct Login {
 
 #[derive(Debug, Args)]
 pub(super) struct Can {
-    pub(super) action: Action,
-    /// A key, `PREFIX/` or `PREFIX*`; with `lock` a lock's name or `PREFIX*`
+    /// Without an action, list all rights
+    pub(super) action: Option<Action>,
+    /// A key, `PREFIX/` or `PREFIX*`; with `take` or `lock` a lock's name or `PREFIX*`
     #[arg(value_name = "WHAT")]
     pub(super) what: Option<String>,
     /// Another user than who asks
     #[arg(long, value_name = "NAME")]
     pub(super) of: Option<String>,
+    /// List the roles and users that may do the action to WHAT; the default action is `read`
+    #[arg(long, value_name = "WHAT", conflicts_with = "of")]
+    pub(super) who: Option<Option<String>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -52,21 +56,41 @@ pub(super) enum Action {
     Admin,
     Operate,
     Backup,
+    Take,
+    OnCall,
 }
 
 #[derive(Debug, Subcommand)]
 pub(super) enum UserCommand {
-    /// List users and their roles
+    /// List users, their roles and their last log-in
     #[command(visible_alias = "list", name = "ls")]
     List,
+    /// Show a user's roles, rights, tokens, leases and locks
+    Show(Named),
     /// Make a user
     Add(UserAdd),
     /// Give a user another password
     Passwd(UserPasswd),
-    /// Give a user these roles, and no others
+    /// Replace a user's roles. Without any, this removes them all
     Roles(UserRoles),
-    /// Remove a user, and end its tokens
-    Remove(Named),
+    /// Remove a user, end the user's tokens, and list the leases and locks that remain
+    #[command(visible_alias = "rm")]
+    Remove(UserRemove),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct UserRemove {
+    pub(super) name: String,
+    /// Also end the user's leases, which deletes their keys and releases their locks
+    #[arg(long)]
+    pub(super) all: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Passwd {
+    /// A file with nothing but the new password; without one, you are asked for it
+    #[arg(long, value_name = "FILE")]
+    pub(super) new_password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -110,9 +134,18 @@ pub(super) enum RoleCommand {
     /// List roles and what they allow
     #[command(visible_alias = "list", name = "ls")]
     List,
-    /// Make a role, or change what it allows
+    /// Show what a role allows, and who has it
+    Show(Named),
+    /// Make a role, or replace all its rights. Without any, this empties the role
     Set(RoleSet),
+    /// Add rights to a role
+    Grant(RoleSet),
+    /// Take rights from a role, named as they were granted
+    Revoke(RoleSet),
+    /// Rename a role, also for its users. Rules in oidc-roles are not changed
+    Rename { name: String, new_name: String },
     /// Remove a role, also from its users
+    #[command(visible_alias = "rm")]
     Remove(Named),
 }
 
@@ -125,7 +158,16 @@ pub(super) struct RoleSet {
     /// Write a key, or all below `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(super) write: Vec<String>,
-    /// Take and see a lock, or all of `PREFIX*`; may be repeated
+    /// Take and see a lock, or all of `PREFIX*`, and release only your own claims; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub(super) take_lock: Vec<String>,
+    /// The same for semaphores
+    #[arg(long, value_name = "NAME")]
+    pub(super) take_semaphore: Vec<String>,
+    /// The same for elections
+    #[arg(long, value_name = "NAME")]
+    pub(super) take_election: Vec<String>,
+    /// Break other users' claims on a lock too, as a watchdog does; otherwise like --take-lock
     #[arg(long, value_name = "NAME")]
     pub(super) lock: Vec<String>,
     /// The same for semaphores
@@ -137,6 +179,12 @@ pub(super) struct RoleSet {
     /// Compact the history of all keys, as a Kubernetes API server does
     #[arg(long)]
     pub(super) compact: bool,
+    /// Use and reset a rate limit, or all below `PREFIX/` or `PREFIX*`; may be repeated
+    #[arg(long, value_name = "KEYS")]
+    pub(super) ratelimit: Vec<String>,
+    /// Any other rule, as the REST API writes it; may be repeated
+    #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<serde_json::Value>(text))]
+    pub(super) rule: Vec<serde_json::Value>,
 }
 
 #[derive(Debug, Subcommand)]

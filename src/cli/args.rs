@@ -1,6 +1,6 @@
 //! What can be typed. Definitions only: what they mean is in `commands`.
 
-use super::account_args::{AuthCommand, Can, Login, RoleCommand, TokenCommand, UserCommand};
+use super::account_args::{AuthCommand, Can, Login, Passwd, RoleCommand, TokenCommand, UserCommand};
 use super::backup_args::{BackupCommand, Restore, RestoreTarget};
 use super::claim_args::{Elect, Lock, Sem};
 use super::completion::keys;
@@ -290,9 +290,11 @@ pub(super) enum Command {
     Login(Login),
     /// End the token of `tenure login`
     Logout,
-    /// Show who one is to the members
+    /// Change your own password
+    Passwd(Passwd),
+    /// Show which user you are logged in as, and your rights
     Whoami,
-    /// Tell whether one may do something, or another user may
+    /// Check whether a user may perform an operation, or list who may
     Can(Can),
     /// Make and show certificates: for who has no authority
     #[command(subcommand)]
@@ -1067,6 +1069,9 @@ pub(super) enum ConfigCommand {
 #[derive(Debug, Args)]
 pub(super) struct ConfigCheck {
     pub(super) file: PathBuf,
+    /// Fail on warnings too
+    #[arg(long)]
+    pub(super) strict: bool,
 }
 
 #[derive(Debug, Args)]

@@ -51,7 +51,35 @@ pub(super) fn of(
         return Ok(Credentials::named(name(user)));
     }
     let (name, password) = login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
-    Ok(Credentials::password(&name, &password)?)
+    let (first, second) = list_readings(password, user, file.as_deref());
+    let credentials = Credentials::password(&name, &first)?;
+    Ok(match second {
+        Some(second) => credentials.with_fallback(Credentials::password(&name, &second)?),
+        None => credentials,
+    })
+}
+
+/// The password that `login` returned, without what editors add to a file. If that differs, the second one is the
+/// password as 0.2.0 read and stored it.
+pub(super) fn list_readings(password: String, user: &str, file: Option<&Path>) -> (String, Option<String>) {
+    let trimmed = trim_file_password(&password);
+    if file.is_none() || user.contains(':') || trimmed == password {
+        (password, None)
+    } else {
+        (trimmed.to_owned(), Some(password))
+    }
+}
+
+/// Leaves out a byte-order mark and blank last lines. Blanks at the end of the password's own line stay.
+fn trim_file_password(text: &str) -> &str {
+    let text = text.trim_start_matches('\u{feff}');
+    let content = text.trim_end().len();
+    text[content..].find(['\r', '\n']).map_or(text, |line_end| &text[..content + line_end])
+}
+
+/// Asks at the terminal for the password that a user has now.
+pub(super) fn ask_current_password(user: &str) -> Result<String, CliError> {
+    asked("current password", user, "--user NAME with --password-file FILE")
 }
 
 fn name(user: &str) -> &str {
@@ -66,18 +94,22 @@ pub(super) fn login(user: &str, file: Option<&Path>, instead: &str) -> Result<(S
     let password = match (user.split_once(':'), file) {
         (Some((_, password)), _) => password.to_owned(),
         (None, Some(file)) => from_file(file)?,
-        (None, None) => asked(user, instead)?,
+        (None, None) => asked("password", user, instead)?,
     };
     Ok((name(user).to_owned(), password))
 }
 
 /// As `login`, of a password that is new: what is typed at a terminal is typed twice.
 pub(super) fn new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<(String, String), CliError> {
-    let new = login(user, file, instead)?;
-    if file.is_none() && !user.contains(':') && login(user, None, instead)? != new {
-        return Err(CliError::Usage("the two passwords differ: nothing was changed".to_owned()));
+    if file.is_none() && !user.contains(':') && !user.is_empty() {
+        let password = asked("new password", user, instead)?;
+        if asked("repeat the new password", user, instead)? != password {
+            return Err(CliError::Usage("the two passwords differ: nothing was changed".to_owned()));
+        }
+        return Ok((user.to_owned(), password));
     }
-    Ok(new)
+    let (name, password) = login(user, file, instead)?;
+    Ok((name, list_readings(password, user, file).0))
 }
 
 fn from_file(path: &Path) -> Result<String, CliError> {
@@ -93,14 +125,14 @@ fn from_file(path: &Path) -> Result<String, CliError> {
     Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
 }
 
-fn asked(user: &str, instead: &str) -> Result<String, CliError> {
+fn asked(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
     let Ok(mut terminal) = File::options().read(true).write(true).open(TERMINAL) else {
         return Err(CliError::Usage(format!(
-            "there is no terminal to ask for the password of {user:?} at: give it by {instead}"
+            "there is no terminal to ask for the {what} of {user:?} at: give it by {instead}"
         )));
     };
     let wrong = |error: std::io::Error| CliError::io(TERMINAL, &error);
-    write!(terminal, "password of {}: ", user.escape_debug()).map_err(wrong)?;
+    write!(terminal, "{what} of {}: ", user.escape_debug()).map_err(wrong)?;
     let quiet = Quiet::begin(&terminal).map_err(|error| wrong(error.into()))?;
     let typed = line(&mut &terminal);
     drop(quiet);

@@ -113,6 +113,18 @@ pub(super) fn of(wanted: For<'_>) -> Result<Credentials, CliError> {
     Ok(Credentials::token(login.token())?)
 }
 
+/// The namespaces that have a login for these endpoints.
+pub(super) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
+    let logins = path().and_then(|path| load(&path).ok()).unwrap_or_default();
+    let is_here = |url: &str| endpoints.first().is_some_and(|endpoint| endpoint.base() == url);
+    logins
+        .keys()
+        .filter_map(|key| key.split_once(' '))
+        .filter(|(url, _)| is_here(url))
+        .map(|(_, name)| name.to_owned())
+        .collect()
+}
+
 /// Whoever else renews it is waited for: what the file has then may be new.
 fn renewed(path: &Path, of: For<'_>) -> Result<Login, CliError> {
     let lock = File::options().write(true).create(true).truncate(false).mode(0o600).open(path.with_extension("lock"));

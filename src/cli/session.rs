@@ -3,7 +3,7 @@
 use super::args::{Global, ReadFrom, Retry};
 use super::context;
 use super::credentials;
-use super::exit::CliError;
+use super::exit::{CliError, DENIED};
 use super::logins;
 use super::output::{Mode, Out, laid_out};
 use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
@@ -98,6 +98,15 @@ impl Session {
         Ok(self.curl)
     }
 
+    pub(super) fn is_curl(&self) -> bool {
+        self.curl
+    }
+
+    /// How to start a command that goes to the same namespace.
+    pub(super) fn command_prefix(&self) -> String {
+        self.client.namespace().map_or_else(|| "tenure".to_owned(), |name| format!("tenure --ns {name}"))
+    }
+
     /// Refuses `--curl` where no single line would do.
     pub(super) fn no_curl(&self, what: &str) -> Result<(), CliError> {
         if self.curl {
@@ -130,7 +139,20 @@ impl Session {
                 note(&format!("{}: {}{id}", attempt.endpoint, attempt.outcome));
             }
         }
-        outcome
+        outcome.map_err(|error| self.advise_on_namespace(error))
+    }
+
+    /// A login in a namespace counts only together with `--ns`.
+    fn advise_on_namespace(&self, error: CliError) -> CliError {
+        if error.exit_code() != DENIED || !self.client.credentials().is_nobody() {
+            return error;
+        }
+        match logins::list_namespaces(self.client.endpoints()).first() {
+            Some(name) => error.advised(format!(
+                "you are logged in to the namespace {name}: add --ns {name}, or set TENURE_NAMESPACE"
+            )),
+            None => error,
+        }
     }
 }
 

@@ -8,12 +8,20 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use reqwest::header::HeaderValue;
 use std::fmt;
+use std::sync::{Arc, OnceLock};
 
 #[derive(Clone, Default)]
 pub struct Credentials {
     user: Option<String>,
     header: Option<HeaderValue>,
     namespace: Option<String>,
+    fallback: Option<Arc<Fallback>>,
+}
+
+/// A second password, which is used if a member refuses the first.
+pub(super) struct Fallback {
+    header: HeaderValue,
+    pub(super) is_needed: OnceLock<bool>,
 }
 
 impl fmt::Debug for Credentials {
@@ -41,7 +49,16 @@ impl Credentials {
         }
         let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
         let header = secret(&format!("Basic {encoded}"), "a password")?;
-        Ok(Self { user: Some(user.to_owned()), header: Some(header), namespace: None })
+        Ok(Self { user: Some(user.to_owned()), header: Some(header), ..Self::default() })
+    }
+
+    /// Uses `other` instead if a member refuses these credentials.
+    pub(crate) fn with_fallback(self, other: Self) -> Self {
+        Self { fallback: other.header.map(|header| Arc::new(Fallback { header, is_needed: OnceLock::new() })), ..self }
+    }
+
+    pub(super) fn find_undecided_fallback(&self) -> Option<&Fallback> {
+        self.fallback.as_deref().filter(|fallback| fallback.is_needed.get().is_none())
     }
 
     /// # Errors
@@ -71,13 +88,14 @@ impl Credentials {
     }
 
     pub(super) fn header(&self) -> Option<&HeaderValue> {
-        self.header.as_ref()
+        let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
+        fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
     }
 
     /// As it stands after `Authorization:`, for those who write their own requests.
     #[must_use]
     pub fn authorization(&self) -> Option<&str> {
-        self.header.as_ref().and_then(|header| header.to_str().ok())
+        self.header().and_then(|header| header.to_str().ok())
     }
 
     /// Words of a `curl` line.

@@ -1,6 +1,7 @@
 //! Sending: one attempt, and the rule by which another endpoint is tried.
 
 use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
+use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::net::root_cause;
 use crate::net::tls::{ClientTls, refusal};
 use bytes::Bytes;
@@ -106,8 +107,12 @@ impl Client {
     fn placed(&self, request: &Request) -> Request {
         let request = request.clone();
         match &self.options.namespace {
-            Some(namespace) => request.within(namespace),
-            None => request,
+            Some(namespace) if !request.has("ns") => {
+                let request = request.within(namespace);
+                let is_about_cluster = !request.has("ns") && request.path.starts_with("/v1/");
+                if is_about_cluster { request.header(USER_NAMESPACE_HEADER, namespace.clone()) } else { request }
+            }
+            _ => request,
         }
     }
 
@@ -200,6 +205,7 @@ impl Client {
         request: &Request,
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
+        Box::pin(self.choose_password(endpoint)).await;
         let outcome = self.attempt_once(endpoint, request, body).await;
         let (text, request_id) = match &outcome {
             Ok(stream) => (format!("status {}", stream.head.status), stream.header("x-request-id").map(str::to_owned)),
@@ -212,6 +218,15 @@ impl Client {
         }
         attempts.push_back(Attempt { endpoint: endpoint.to_string(), outcome: text, request_id });
         outcome
+    }
+
+    /// Finds out which of two passwords counts. This comes before the real request, whose body may be readable only once.
+    pub(crate) async fn choose_password(&self, endpoint: &Endpoint) {
+        let Some(fallback) = self.options.credentials.find_undecided_fallback() else { return };
+        let answer = self.exchange(endpoint, &self.placed(&Request::new(Method::Get, "/v1/status")), None).await;
+        if let Ok(status @ (200 | 401 | 403)) = answer.map(|stream| stream.head.status) {
+            fallback.is_needed.get_or_init(|| status == 401);
+        }
     }
 
     /// Sends a request to a server that is not Tenure, and returns the status of its whole answer.

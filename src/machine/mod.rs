@@ -27,10 +27,11 @@ mod writer;
 
 pub use apply::{Applied, Outcome, validate};
 pub use namespaces::{AppliedAll, Away, Back, Elsewhere, Images, Machines, Readers, concerns};
+pub(crate) use read::{AccountChange, Coverage, Demand, Holdings, QueueOrder, Queued, RoleCoverage};
 pub use read::{
-    Authorized, Credentials, KeyInfo, LeaseInfo, Reader, Request, Stats, TokenInfo, TokenLife, UserInfo, View,
+    Authorized, Credentials, KeyInfo, LeaseInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife, UserInfo,
+    View,
 };
-pub(crate) use read::{QueueOrder, Queued};
 pub(crate) use renew::LeasePolicy;
 pub use renew::LeftOut;
 pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX};

@@ -518,7 +518,7 @@ impl Machine {
     }
 
     /// One proposal for this namespace, decided by its own users and roles, or the cluster's.
-    fn apply_in(
+    pub(super) fn apply_in(
         &mut self,
         (namespace, cluster): (NamespaceId, &Root),
         Proposal { caller, idempotency, command }: &Proposal,

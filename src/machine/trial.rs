@@ -24,15 +24,18 @@ impl View {
     /// # Errors
     /// A fault of the block store.
     pub fn try_out(&self, proposal: &Proposal, wall_ms: u64) -> Result<Trial, Fault> {
-        if let Err(rejection) = self.allows(&proposal.caller, &proposal.command) {
-            return Ok(Trial { outcome: Outcome { result: Err(rejection), replayed: false }, events: Vec::new() });
-        }
         let mut root = (*self.root).clone();
         root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);
         root.values = Arc::new(Values::apart(Arc::clone(&root.values.store)));
         let mut machine = Machine::from_root(root);
         let mut events = Vec::new();
-        let outcome = machine.apply_proposal(proposal, &mut events)?;
+        let outcome = match &self.cluster {
+            Some((namespace, cluster)) => {
+                machine.root.numbers.feature_level = cluster.numbers.feature_level;
+                machine.apply_in((*namespace, cluster), proposal, &mut events)?
+            }
+            None => machine.apply_proposal(proposal, &mut events)?,
+        };
         Ok(Trial { outcome, events })
     }
 }

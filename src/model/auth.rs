@@ -3,6 +3,8 @@
 //! Invariants: no secret is here: a password is its salted hash, a token the hash of what its client
 //! holds, and not even those are shown by `Debug`; one range type serves keys and permissions.
 
+use super::key::RATE_LIMIT_PREFIX;
+use super::rule::{Target, show_key};
 use super::{KeyRange, LeaseId, NamespaceId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -10,6 +12,8 @@ use thiserror::Error;
 
 /// The role that may do everything, and the user that must have it while authentication is on.
 pub const ROOT: &str = "root";
+/// A ready role from feature level 4 on: `operator` without the rights to add members and to change their addresses.
+pub(crate) const ON_CALL: &str = "on-call";
 
 /// Roles that are always there, from their feature level on, unless there was one of that name before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +22,7 @@ pub enum ReadyRole {
     Reader,
     /// Takes backups, which hold everything.
     Backup,
-    /// Looks after the members, and sees no value.
+    /// Looks after the members. This amounts to root, because a member that it adds gets all data.
     Operator,
 }
 
@@ -213,6 +217,13 @@ pub enum AuthCommand {
     },
 }
 
+impl AuthCommand {
+    /// The changes in an `All`, or else the command itself.
+    pub(crate) fn list_changes(&self) -> &[Self] {
+        if let Self::All { changes } = self { changes } else { std::slice::from_ref(self) }
+    }
+}
+
 /// What a named token is revoked by: the beginning of its hash.
 pub type KeyId = u64;
 
@@ -260,8 +271,8 @@ impl Need {
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Read(keys) => write!(f, "the right to read {}", Keys(keys)),
-            Self::Write(keys) => write!(f, "the right to write {}", Keys(keys)),
+            Self::Read(keys) => write_right(f, "read", keys),
+            Self::Write(keys) => write_right(f, "write", keys),
             Self::Lease(id) => {
                 write!(f, "the lease {id:x} to be one's own, or the right to write every key that is attached to it")
             }
@@ -280,27 +291,15 @@ impl fmt::Display for Need {
     }
 }
 
-/// Keys in a sentence, as they would be typed.
-struct Keys<'a>(&'a KeyRange);
-
-impl fmt::Display for Keys<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let KeyRange { start, end } = self.0;
-        let typed = |key: &[u8]| -> String {
-            let escaped = |byte: &u8| std::ascii::escape_default(*byte).to_string();
-            match std::str::from_utf8(key) {
-                Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
-                _ => key.iter().map(escaped).collect(),
-            }
-        };
-        match (self.0.single_key(), end) {
-            (Some(key), _) => f.write_str(&typed(key)),
-            (None, None) if start.is_empty() => f.write_str("every key"),
-            (None, _) if KeyRange::prefix(start.clone()) == *self.0 => {
-                write!(f, "every key that begins with {}", typed(start))
-            }
-            (None, Some(end)) => write!(f, "the keys from {} to before {}", typed(start), typed(end)),
-            (None, None) => write!(f, "the keys from {} on", typed(start)),
+/// Names the right to some keys as `tenure role` grants it.
+fn write_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt::Result {
+    if let Some(name) = keys.single_key().and_then(|key| key.strip_prefix(RATE_LIMIT_PREFIX.as_bytes())) {
+        return write!(f, "the right to use the rate limit {} (--ratelimit)", show_key(name));
+    }
+    match Target::from_range(keys) {
+        target @ Target::Keys(_) => write!(f, "the right to {action} {target}"),
+        target @ Target::Claims { kind, .. } => {
+            write!(f, "a right to {target} (--take-{0} for your own claims, --{0} for everybody's)", kind.singular())
         }
     }
 }
@@ -352,4 +351,11 @@ pub enum AuthRefusal {
     ReadyRole(String),
     #[error("the token is not accepted: {0}")]
     Unacceptable(String),
+}
+
+impl AuthRefusal {
+    /// Whether this is a limit that waiting does not lift. The tokens of log-ins expire by themselves.
+    pub(crate) fn is_lasting_limit(&self) -> bool {
+        matches!(self, Self::TooMany { of, .. } if of != "tokens")
+    }
 }

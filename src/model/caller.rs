@@ -19,3 +19,12 @@ pub enum Caller {
     /// As `User`, by a namespace's own tables.
     Tenant { namespace: NamespaceId, name: String, auth_revision: i64 },
 }
+
+impl Caller {
+    pub(crate) fn name(&self) -> Option<&str> {
+        match self {
+            Self::User { name, .. } | Self::External { name, .. } | Self::Tenant { name, .. } => Some(name),
+            Self::Anonymous | Self::System => None,
+        }
+    }
+}

@@ -17,6 +17,20 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Whether the caller is unknown or lacks a right.
+    pub(crate) fn is_access_denied(&self) -> bool {
+        use AuthRefusal::{Failed, InvalidToken, NobodyCertified, NobodyGiven, OldRevision, Unacceptable};
+        match self {
+            Self::Rejected(Rejection::Auth(refusal)) => {
+                matches!(
+                    refusal,
+                    Failed | InvalidToken | NobodyCertified(_) | NobodyGiven | OldRevision | Unacceptable(_)
+                )
+            }
+            other => matches!(other, Self::Rejected(Rejection::PermissionDenied(_))),
+        }
+    }
+
     /// Unavailable, and certain that nothing was proposed.
     #[must_use]
     pub fn not_proposed(why: Why) -> Self {

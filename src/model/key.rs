@@ -10,6 +10,8 @@ pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
 pub const REVISION_KEY: &str = "_tenure/revision";
 /// From feature level 4 on, a role with a rule to write exactly this key may compact.
 pub const COMPACT_KEY: &str = "_tenure/compact";
+/// Rate limits are stored below this prefix.
+pub const RATE_LIMIT_PREFIX: &str = "_tenure/ratelimits/";
 const HIDDEN_END: &[u8] = b"_tenure0";
 
 /// The half-open interval `[start, end)` of keys in byte order; `end: None` is unbounded.

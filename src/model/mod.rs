@@ -20,6 +20,8 @@ pub mod position;
 pub mod rate;
 pub mod read;
 pub mod reply;
+pub(crate) mod reserved;
+pub(crate) mod rule;
 mod shell;
 
 pub use auth::{Access, AuthCommand, AuthRefusal, KeyId, Need, PasswordHash, Permission, ROOT, ReadyRole, TokenHash};

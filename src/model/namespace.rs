@@ -12,6 +12,8 @@ pub const DEFAULT_NAME: &str = "default";
 
 /// By which a request may name its namespace, and a call of gRPC's as metadata.
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
+/// Names the namespace of the caller's account, in a request that is about the cluster.
+pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
 /// What a namespace may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

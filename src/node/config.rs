@@ -5,6 +5,7 @@
 //! which the rest of the process reads. Unknown keys are refused with a suggestion. It must not know
 //! the command line's library, nor read the environment or a terminal by itself.
 
+mod doubts;
 mod etcd;
 mod keys;
 pub mod parse;
@@ -25,6 +26,7 @@ use crate::net::Proxies;
 use crate::net::tls::{Naming, ServerFiles};
 use crate::service::Invitation;
 use crate::service::audit::{AuditOptions, AuditedReads};
+use crate::service::auth::PasswordPolicy;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -36,6 +38,7 @@ use thiserror::Error;
 /// Read when it exists and no other file is named.
 pub const DEFAULT_FILE: &str = "/etc/tenure/tenure.toml";
 const ENV_PREFIX: &str = "TENURE_";
+const PASSWORD_DELAY_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -199,7 +202,7 @@ fn file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, Confi
     let mut values = Vec::new();
     let mut problems = Vec::new();
     for (name, value) in table {
-        match (keys::find(&name), scalar_text(&value)) {
+        match (keys::find(&name), scalar_text(&value, if name == "oidc-roles" { "; " } else { "," })) {
             (None, _) => problems.push(format!("{shown}: {}", unknown_key(&name, ""))),
             (Some(key), Some(text)) => values.push((key.name, text)),
             (Some(_), None) => problems.push(format!(
@@ -211,15 +214,15 @@ fn file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, Confi
     if problems.is_empty() { Ok(values) } else { Err(ConfigError { problems }) }
 }
 
-/// A list is the same as its members joined by commas.
-fn scalar_text(value: &toml::Value) -> Option<String> {
+/// A list is the same as its members joined by `separator`.
+fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
     match value {
         toml::Value::String(text) => Some(text.clone()),
         toml::Value::Integer(number) => Some(number.to_string()),
         toml::Value::Boolean(flag) => Some(flag.to_string()),
         toml::Value::Array(items) => {
             let texts: Option<Vec<&str>> = items.iter().map(toml::Value::as_str).collect();
-            texts.map(|texts| texts.join(","))
+            texts.map(|texts| texts.join(separator))
         }
         toml::Value::Float(_) | toml::Value::Datetime(_) | toml::Value::Table(_) => None,
     }
@@ -387,6 +390,18 @@ pub struct Checked {
 }
 
 impl Checked {
+    /// The text of a setting. New settings are read from here, because a new field would break programs that build a `Checked`.
+    fn text(&self, name: &str) -> &str {
+        self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
+    }
+
+    pub(super) fn password_policy(&self) -> PasswordPolicy {
+        PasswordPolicy::new(
+            parse::count(self.text("password-min-length")).unwrap_or_default(),
+            parse::duration(self.text("password-retry-delay")).unwrap_or_default(),
+        )
+    }
+
     /// With the address that port 0 became, in the URL that follows it.
     #[must_use]
     pub fn bound(mut self, address: SocketAddr) -> Self {
@@ -477,10 +492,20 @@ impl Check<'_> {
             file: self.config.file.clone(),
             warnings: self.config.warnings.clone(),
         };
+        self.check_password_policy();
         if self.problems.is_empty() {
             self.relations(&checked);
         }
         checked
+    }
+
+    fn check_password_policy(&mut self) {
+        if self.value("password-min-length", parse::count, 0) > limits::AUTH_PASSWORD_BYTES_MAX {
+            self.require("password-min-length", Err(format!("must be at most {}", limits::AUTH_PASSWORD_BYTES_MAX)));
+        }
+        if self.duration("password-retry-delay", Duration::ZERO) > PASSWORD_DELAY_MAX {
+            self.require("password-retry-delay", Err(format!("must be at most {PASSWORD_DELAY_MAX:?}")));
+        }
     }
 
     fn audit(&mut self) -> Option<(AuditTarget, AuditOptions)> {

@@ -141,7 +141,7 @@ fn log_format(config: &Checked) -> telemetry::LogFormat {
 pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
     let logs = telemetry::logs::install(log_format(&config), &config.log_level);
     let logs = logs.map_err(|error| NodeError::Setting(error.to_string()))?;
-    for warning in &config.warnings {
+    for warning in config.warnings.iter().chain(&config.list_doubts()) {
         tracing::warn!("{warning}");
     }
     privacy::make_new_files_private();
@@ -311,6 +311,7 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
             signed: auth::Signed { own: own_tokens, provider: lookup.as_ref().map(Lookup::provider) },
         },
     );
+    service.set_password_policy(config.password_policy());
     let (settings, in_effect) = watch::channel(config.clone());
     let auto_compact = watch::channel(reload::auto_compact(&config)).0;
     background(&in_effect, auto_compact.subscribe(), &service, &metrics, &tasks);

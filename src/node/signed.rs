@@ -1,18 +1,23 @@
 //! The keys of signed tokens: etcd's in files, an identity provider's by its description or in a file.
 //!
 //! Invariants: what was found last is kept on disk, so that a member that starts while the provider is away knows whom it
-//! knew; it is asked at most once in ten seconds, however many tokens nobody knows the key of.
+//! knew; it is asked for keys at most once in ten seconds, however many tokens nobody knows the key of.
 
 use super::config::{Oidc, OwnTokenFiles};
 use super::{NodeError, setting};
 use crate::env::{Clock, TaskSet};
 use crate::net::root_cause;
 use crate::net::tls::{ClientFiles, ClientTls, TlsError};
+use crate::service::auth::jwt::device::Relay;
 use crate::service::auth::jwt::{OwnTokens, Provider, ProviderKeys};
+use futures_util::future::BoxFuture;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// Within the data directory.
 const KEPT: &str = "oidc-keys.json";
@@ -22,6 +27,8 @@ const AGAIN: Duration = Duration::from_secs(10);
 const WITHIN: Duration = Duration::from_secs(3);
 /// Descriptions and key sets are some kilobytes long.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// Anybody can start a sign-in, so the calls that it causes are bounded.
+const RELAYED_MAX: usize = 8;
 
 /// The keys that etcd's tokens are signed and verified by.
 pub(super) fn own_tokens(files: &OwnTokenFiles) -> Result<Arc<OwnTokens>, NodeError> {
@@ -70,7 +77,13 @@ impl Lookup {
             .tls_backend_preconfigured(tls.http1().config())
             .build()
             .map_err(|error| setting(format!("the identity provider cannot be asked: {}", root_cause(&error))))?;
+        let relay = HttpRelay {
+            http: http.clone(),
+            description_url: description_url(&settings.issuer),
+            turns: Semaphore::new(RELAYED_MAX),
+        };
         let provider = Arc::new(Provider::new(settings));
+        provider.set_relay(Box::new(relay));
         let lookup = Self { provider, file, kept: data_dir.join(KEPT), http, clock };
         if let Some(path) = &lookup.file {
             let keys =
@@ -134,7 +147,7 @@ impl Lookup {
             return self.in_file(path);
         }
         let issuer = self.provider.settings().issuer.clone();
-        let description = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let description = description_url(&issuer);
         let text = self.get(&description).await?;
         let described: Description = serde_json::from_str(&text).map_err(|error| format!("{description}: {error}"))?;
         if described.issuer != issuer {
@@ -155,16 +168,52 @@ impl Lookup {
     }
 
     async fn get(&self, url: &str) -> Result<String, String> {
-        let failed = |error: reqwest::Error| format!("{url}: {}", root_cause(&error));
-        let mut answer =
-            self.http.get(url).send().await.and_then(reqwest::Response::error_for_status).map_err(failed)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(failed)? {
-            body.extend_from_slice(&chunk);
-            if body.len() > ANSWER_BYTES_MAX {
-                return Err(format!("{url}: this is too long for a description or a set of keys"));
-            }
+        read_text(url, self.http.get(url).send().await.and_then(reqwest::Response::error_for_status)).await
+    }
+}
+
+fn description_url(issuer: &str) -> String {
+    format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'))
+}
+
+async fn read_text(url: &str, answer: reqwest::Result<reqwest::Response>) -> Result<String, String> {
+    let failed = |error: reqwest::Error| format!("{url}: {}", root_cause(&error));
+    let (mut answer, mut body) = (answer.map_err(failed)?, Vec::new());
+    while let Some(chunk) = answer.chunk().await.map_err(failed)? {
+        body.extend_from_slice(&chunk);
+        if body.len() > ANSWER_BYTES_MAX {
+            return Err(format!("{url}: the answer is longer than {ANSWER_BYTES_MAX} bytes"));
         }
-        String::from_utf8(body).map_err(|_| format!("{url}: this is no text"))
+    }
+    String::from_utf8(body).map_err(|_| format!("{url}: this is no text"))
+}
+
+#[derive(Debug)]
+struct HttpRelay {
+    http: reqwest::Client,
+    description_url: String,
+    turns: Semaphore,
+}
+
+impl HttpRelay {
+    /// Ignores the status, because the provider's refusals are JSON too.
+    async fn fetch_json(&self, url: &str, request: reqwest::RequestBuilder) -> Result<Value, String> {
+        let _turn = self.turns.try_acquire().map_err(|_| "too many sign-ins are waiting for it")?;
+        serde_json::from_str(&read_text(url, request.send().await).await?).map_err(|error| format!("{url}: {error}"))
+    }
+}
+
+impl Relay for HttpRelay {
+    fn fetch_description(&self) -> BoxFuture<'_, Result<Value, String>> {
+        Box::pin(self.fetch_json(&self.description_url, self.http.get(&self.description_url)))
+    }
+
+    fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>> {
+        let pairs: Vec<String> = form
+            .iter()
+            .map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)))
+            .collect();
+        let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded");
+        Box::pin(self.fetch_json(url, request.body(pairs.join("&"))))
     }
 }

@@ -36,6 +36,7 @@ mod validate;
 mod watch;
 mod watchers;
 
+pub(crate) use crate::machine::{Coverage, Demand, Holdings, NarrowRight};
 pub use crate::machine::{KeyInfo, UserInfo};
 pub use crate::watch::{Slow, Watched};
 pub use admission::Admission;

@@ -62,9 +62,7 @@ impl Drop for Withdrawal {
         let Some(entry) = self.entry.take() else { return };
         let (service, context) = (self.service.clone(), self.context.clone());
         self.service.inner.parts.tasks.spawn("leave a queue", async move {
-            if let Err(failure) = service.queue_leave(&context, &entry).await {
-                tracing::debug!(%failure, "an entry of a call that went away was not taken back; its lease's end will");
-            }
+            service.withdraw(context, &entry.key, entry.token, true).await;
         });
     }
 }
@@ -99,6 +97,7 @@ impl Service {
             turn = self.turn(context, &range, (&entry, at)) => turn.map_err(unknown_since)?,
             failure = self.renewing(context, entry.lease) => return Err(failure),
         };
+        self.check_claim_right(context, &entry.key)?;
         guard.entry = None;
         Ok(self.answer(header, entry, false))
     }

@@ -2,7 +2,8 @@
 //! Only apply knows the time that counts, so a look goes through the log as a take does.
 
 use super::{Answer, Context, Service};
-use crate::model::{Failure, HIDDEN_PREFIX, Idempotency, KeyRange, Op, OpReply, Rate, Reply, TxnReply};
+use crate::model::key::RATE_LIMIT_PREFIX;
+use crate::model::{Failure, Idempotency, KeyRange, Op, OpReply, Rate, Reply, TxnReply};
 use bytes::Bytes;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +16,7 @@ pub struct RateState {
 
 /// Where a rate limit's timestamp is stored.
 fn stored_at(key: &[u8]) -> Bytes {
-    [HIDDEN_PREFIX, b"ratelimits/", key].concat().into()
+    [RATE_LIMIT_PREFIX.as_bytes(), key].concat().into()
 }
 
 impl Service {

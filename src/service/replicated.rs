@@ -77,9 +77,13 @@ impl Service {
     /// # Errors
     /// `Invalid`: a member cannot follow yet.
     pub(super) async fn ensure_owners_level(&self, context: &Context) -> Result<(), Failure> {
+        self.ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await
+    }
+
+    pub(super) async fn ensure_feature_level(&self, context: &Context, level: u32) -> Result<(), Failure> {
         for tries in [true, false] {
             self.barrier(context).await?;
-            if self.newest().feature_level() >= OWNERS_FEATURE_LEVEL {
+            if self.in_default().newest().feature_level() >= level {
                 return Ok(());
             }
             if tries {
@@ -98,11 +102,11 @@ impl Service {
         let levels = members
             .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
         let Some((level, member)) = levels.min() else { return Ok(()) };
-        if level <= self.newest().feature_level() {
+        if level <= self.in_default().newest().feature_level() {
             tracing::debug!(member, "the feature level waits for this member's new release");
             return Ok(());
         }
-        self.propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None).await?;
+        self.in_default().propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None).await?;
         tracing::info!(level, "all members can follow: the feature level rises, and former releases cannot come back");
         Ok(())
     }

@@ -36,6 +36,13 @@ impl Context {
         }
     }
 
+    /// Notes the user that a request is about.
+    pub(super) fn note_user(&self, name: &str) {
+        if let Some(trail) = &self.trail {
+            trail.note_target("users", name);
+        }
+    }
+
     /// Notes a member that is to be changed.
     ///
     /// # Errors

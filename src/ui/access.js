@@ -1,10 +1,10 @@
 // Who may do what.
 import { useState } from "./vendor/hooks.js";
-import { ask, deleteNamed, fields, get } from "./api.js";
+import { ask, deleteNamed, encodeName, fields, get } from "./api.js";
 import { html } from "./html.js";
 import { Action, Curl, Empty, Problem, useLoaded } from "./parts.js";
 
-/** @typedef {{ name: string, roles: string[] }} User */
+/** @typedef {{ name: string, roles: string[], last_login_at?: string }} User */
 /** @typedef {{ actions: string[], all?: boolean, key?: string, prefix?: string, start?: string, end?: string, locks?: string,
  *   semaphores?: string, elections?: string }} Rule */
 /** @typedef {{ name: string, rules: Rule[], builtin?: boolean }} Role */
@@ -29,11 +29,46 @@ export function Access() {
   return html`
     <${Problem} error=${error} />
     ${state && html`<p>${state.user ? html`You are <strong>${state.user}</strong>, with the roles ${state.roles.join(", ") || "none"}.` : "Nobody has to log in: whoever reaches this port may do everything."}</p>`}
+    ${state?.rules?.length > 0 && html`<ul aria-label="Your rights">${state.rules.map((/** @type {Rule} */ rule) => html`<li>${ruleText(rule)}</li>`)}</ul>`}
+    ${state?.user && html`<${OwnPassword} user=${state.user} namespace=${state.user_namespace} />`}
     <${Can} />
     <${Users} />
     <${Roles} />
     <${Tokens} />
   `;
+}
+
+/** Shows nothing to a user who has no password here. @param {{ user: string, namespace: string }} props */
+function OwnPassword({ user, namespace }) {
+  const path = `/v1/users/${encodeName(user)}`;
+  const query = { ns: namespace, name_encoding: "base64url" };
+  const { data } = useLoaded((signal) => get(path, query, signal), []);
+  const empty = { current: "", password: "", repeated: "" };
+  const [form, setForm] = useState(empty);
+  const [isChanged, setChanged] = useState(false);
+  const change = async () => {
+    const { current, password, repeated } = form;
+    setChanged(false);
+    if (password !== repeated) throw new Error("The two new passwords differ.");
+    await ask("PATCH", path, { ...fields({ current_password: current, password }), query });
+    setForm(empty);
+    // A new password ends all tokens of the user, this tab's too.
+    await ask("POST", "/v1/auth/login", { ...fields({ user, password, cookie: true }), query: { ns: namespace } });
+    setChanged(true);
+  };
+  /** @param {string} label @param {keyof typeof empty} name */
+  const input = (label, name) => html`<label>${label} <input type="password" value=${form[name]}
+    autocomplete=${name === "current" ? "current-password" : "new-password"}
+    onInput=${(/** @type {any} */ { target: { value } }) => setForm((form) => ({ ...form, [name]: value }))} /></label>`;
+  if (!data?.has_password) return null;
+  return html`<section>
+    <h2>Your password</h2>
+    <form class="row" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
+      ${input("Current password", "current")} ${input("New password", "password")} ${input("Repeat it", "repeated")}
+      <${Action} submits act=${change} disabled=${form.password === ""}>Change<//>
+    </form>
+    ${isChanged && html`<p role="status">Your password is changed. Your other log-ins and tokens have ended.</p>`}
+  </section>`;
 }
 
 function Can() {
@@ -75,9 +110,9 @@ function Users() {
     <${Problem} error=${error} />
     ${data?.users.length === 0 && html`<${Empty}>There are none. With a user root, log-ins can be asked for: tenure auth enable.<//>`}
     ${data?.users.length > 0 && html`<table>
-      <thead><tr><th>Name</th><th>Roles</th><th></th></tr></thead>
+      <thead><tr><th>Name</th><th>Roles</th><th>Last log-in</th><th></th></tr></thead>
       <tbody>${data.users.map((/** @type {User} */ user) => html`<tr key=${user.name}>
-        <td>${user.name}</td><td>${user.roles.join(", ")}</td>
+        <td>${user.name}</td><td>${user.roles.join(", ")}</td><td>${user.last_login_at ?? ""}</td>
         <td><${Action} act=${async () => (await deleteNamed("/v1/users", user.name), again())} sure=${`Yes, delete ${user.name}`}>Delete<//></td>
       </tr>`)}</tbody>
     </table>`}
@@ -87,6 +122,7 @@ function Users() {
       <label>Roles <input value=${roles} placeholder="reader" onInput=${(/** @type {any} */ event) => setRoles(event.target.value)} /></label>
       <${Action} submits act=${add} disabled=${name === ""}>Add<//>
     </form>`}
+    ${wanted.includes("operator") && html`<p role="alert">The role operator amounts to root: its users can add a member and read all data there. The role on-call cannot.</p>`}
   </section>`;
 }
 

@@ -18,6 +18,9 @@ export class Refused extends Error {
   }
 }
 
+/** Paths that take no namespace. */
+const ABOUT_CLUSTER = /^\/v1\/(cluster|namespaces)/;
+
 /** Of this tab. */
 export const session = {
   /** The namespace that all requests are for; none is the default one. */
@@ -32,7 +35,7 @@ export const session = {
  */
 export function target(path, query = {}) {
   /** @type {[string, string | number | boolean | undefined][]} */
-  const given = Object.entries({ ns: session.namespace || undefined, ...query });
+  const given = Object.entries({ ns: (!ABOUT_CLUSTER.test(path) && session.namespace) || undefined, ...query });
   const named = given.filter(([, value]) => value !== undefined && value !== false);
   const parts = named.map(([name, value]) => (value === true ? name : `${name}=${encodeURIComponent(String(value))}`));
   return parts.length > 0 ? `${path}?${parts.join("&")}` : path;
@@ -85,6 +88,9 @@ const FRAGILE = /(^|\/)(\/|\.{1,2}(\/|$))|[\\\p{Cc}]/u;
 /** @param {string} base64 */
 const toBase64url = (base64) => base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 
+/** A name for a path with `name_encoding=base64url`. @param {string} name */
+export const encodeName = (name) => toBase64url(base64Of(new TextEncoder().encode(name)));
+
 /**
  * Deletes a claim or a user by its name, in an encoding that survives proxies.
  * @param {string} root
@@ -92,8 +98,7 @@ const toBase64url = (base64) => base64.replaceAll("+", "-").replaceAll("/", "_")
  * @param {string} [rest]
  */
 export function deleteNamed(root, name, rest = "") {
-  const encoded = toBase64url(base64Of(new TextEncoder().encode(name)));
-  return ask("DELETE", `${root}/${encoded}${rest}`, { query: { name_encoding: "base64url" } });
+  return ask("DELETE", `${root}/${encodeName(name)}${rest}`, { query: { name_encoding: "base64url" } });
 }
 
 /**

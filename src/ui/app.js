@@ -56,7 +56,7 @@ function App() {
       <${Me} key=${isAsked} login=${() => setAsked(true)} />
     </header>
     <main key=${`${namespace} ${isAsked}`}>
-      ${isAsked ? html`<${Login} done=${() => setAsked(false)} />` : html`<${Page} page=${page} rest=${rest} choose=${choose} />`}
+      ${isAsked ? html`<${Login} done=${(/** @type {string} */ name) => (choose(name), setAsked(false))} />` : html`<${Page} page=${page} rest=${rest} choose=${choose} />`}
     </main>
   `;
 }
@@ -85,20 +85,23 @@ function Me({ login }) {
   return html`<span class="me">${data.user} ${data.via === "cookie" && html`<${Action} kind="quiet" act=${leave}>Log out<//>`}</span>`;
 }
 
-/** @param {{ done: () => void }} props */
+/** @param {{ done: (namespace: string) => void }} props */
 function Login({ done }) {
+  const [namespace, setNamespace] = useState(session.namespace);
   const [user, setUser] = useState("");
   const [password, setPassword] = useState("");
   const [token, setToken] = useState("");
   const enter = async () => {
-    if (token) await call("GET", "/v1/auth/whoami", { query: { cookie: true }, headers: { authorization: `Bearer ${token}` } });
-    else await ask("POST", "/v1/auth/login", fields({ user, password, cookie: true }));
-    done();
+    const ns = namespace || undefined;
+    if (token) await call("GET", "/v1/auth/whoami", { query: { ns, cookie: true }, headers: { authorization: `Bearer ${token}` } });
+    else await ask("POST", "/v1/auth/login", { ...fields({ user, password, cookie: true }), query: { ns } });
+    done(namespace);
   };
   return html`<form class="login card" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
     <h2>Log in</h2>
     <label>User <input autocomplete="username" value=${user} onInput=${(/** @type {any} */ event) => setUser(event.target.value)} /></label>
     <label>Password <input type="password" autocomplete="current-password" value=${password} onInput=${(/** @type {any} */ event) => setPassword(event.target.value)} /></label>
+    <label>Namespace <input placeholder="default" value=${namespace} onInput=${(/** @type {any} */ event) => setNamespace(event.target.value.trim())} /></label>
     <details><summary>Or by a token</summary>
       <label>Token <input type="password" autocomplete="off" value=${token} onInput=${(/** @type {any} */ event) => setToken(event.target.value)} /></label>
     </details>

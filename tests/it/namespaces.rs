@@ -3,7 +3,7 @@
 //! `auth::matrix` fails.
 
 use crate::auth::b64;
-use crate::auth::matrix::{self, GRPC_ONLY, Takes, methods, rest};
+use crate::auth::matrix::{self, GRPC_ONLY, find_cell, methods, rest};
 use crate::contract::{CONTRACT, Operation};
 use crate::support::grpc::{Etcd, etcd, listing, watching};
 use crate::support::members::Cluster;
@@ -158,7 +158,7 @@ async fn no_request_of_one_reaches_another() {
     for operation in in_namespaces() {
         // What asks for a claim would wait for one that is held.
         let waits = ["Acquire", "Hold", "Campaign"].iter().any(|asks| operation.id.ends_with(asks));
-        let (target, body, _) = rest(&operation.id);
+        let (target, body) = rest(&operation.id);
         // What the rows have would be refused here.
         let target = match operation.id.as_str() {
             "compact" => "/v1/compact?revision=2",
@@ -179,7 +179,7 @@ async fn no_request_of_one_reaches_another() {
 async fn no_call_of_etcds_reaches_another() {
     let neighbours = Neighbours::start().await;
     for method in methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
-        let (path, body, takes) = matrix::etcd(method);
+        let (path, body) = matrix::etcd(method);
         let body = if method == "KV.Compact" { json!({"revision": "2"}) } else { body };
         let waits = ["Lock.Lock", "Election.Campaign"].contains(&&**method);
         let claims = if waits { &[][..] } else { &CLAIMS[..] };
@@ -187,7 +187,7 @@ async fn no_call_of_etcds_reaches_another() {
         assert!(statuses.windows(2).all(|two| two[0] == two[1]), "{method}: {statuses:?}");
         let is_the_clusters = method.starts_with("Cluster.Member") && method != "Cluster.MemberList"
             || ["Maintenance.MoveLeader", "Maintenance.Downgrade"].contains(&&**method);
-        assert_eq!(is_the_clusters, statuses.first() == Some(&403), "{method}, which takes {takes:?}: {statuses:?}");
+        assert_eq!(is_the_clusters, statuses.first() == Some(&403), "{method}: {statuses:?}");
     }
 }
 
@@ -276,7 +276,7 @@ async fn a_token_of_a_namespace_opens_that_one_only() {
     store.fill("left").await;
     let mut wrong = Vec::new();
     for operation in &CONTRACT.operations {
-        let (target, body, takes) = rest(&operation.id);
+        let (target, body) = rest(&operation.id);
         if matches!(operation.id.as_str(), "authLogout" | "leaseHold" | "leaseRevoke") {
             continue;
         }
@@ -286,24 +286,18 @@ async fn a_token_of_a_namespace_opens_that_one_only() {
                 wrong.push(format!("{} {target}: {status}", operation.id));
             }
         };
-        if operation.parameters.iter().any(|known| known["name"] == "ns") && takes != Takes::Nothing {
+        if operation.parameters.iter().any(|known| known["name"] == "ns") && find_cell(&operation.id, "nobody") != "yes"
+        {
             look(target, true).await;
             look(&within(target, "left"), true).await;
             look(&within(target, "right"), false).await;
             look(&within(target, "default"), false).await;
         } else if operation.id != "authLogin" {
-            look(target, takes == Takes::Nothing).await;
+            look(target, find_cell(&operation.id, "no-role") == "yes").await;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     store.done("GET", "/v1/namespaces/left", "").await;
-    for method in methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
-        let (path, body, takes) = matrix::etcd(method);
-        if takes == Takes::Operate && (method.starts_with("Cluster.") || method.ends_with("Leader")) {
-            let status = store.ask("POST", &format!("/v3/{path}"), &body.to_string()).await.status();
-            assert_eq!(status, 403, "{method} is the cluster's");
-        }
-    }
 }
 
 /// One namespace goes back to what it was, on all members, and opens as a store of its own; its neighbours hear nothing.

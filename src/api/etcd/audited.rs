@@ -1,6 +1,6 @@
 //! Calls as the audit log tells them: one line each, when the answer begins. Of a stream of watches, each watch has one.
 
-use super::super::access::{client, known_method, method_administers, method_admits};
+use super::super::access::{client, find_rest_operation, known_method, method_administers, method_admits};
 use super::super::dispatch::given_id;
 use crate::service::audit::{Ending, Request as Told, Trail};
 use crate::service::{Admits, Service};
@@ -27,6 +27,9 @@ pub(super) fn begin(service: &Service, request: &mut Request) -> Option<Arc<Trai
             is_public: method_admits(path) == Admits::Anybody,
         }
     })?;
+    if let Some(operation) = known_method(path).and_then(|(_, method)| find_rest_operation(method)) {
+        trail.note_action(operation.name_action());
+    }
     request.extensions_mut().insert(Arc::clone(&trail));
     Some(trail)
 }

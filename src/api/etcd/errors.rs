@@ -108,6 +108,9 @@ fn rejected(rejection: &Rejection) -> Status {
         Rejection::LeaseExists(_) => LEASE_EXISTS,
         Rejection::QuotaExceeded { .. } | Rejection::DiskFull | Rejection::LimitReached { .. } => NO_SPACE,
         Rejection::PermissionDenied(_) => PERMISSION_DENIED,
+        Rejection::Auth(refusal) if refusal.is_lasting_limit() => {
+            return Status::failed_precondition(format!("etcdserver: limit reached: with this request, {refusal}"));
+        }
         Rejection::Auth(refusal) => unauthorized(refusal),
         Rejection::MemberNotFound(_) => MEMBER_NOT_FOUND,
         Rejection::MemberExists(_) => MEMBER_EXISTS,

@@ -7,7 +7,8 @@ use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::maintenance_server::Maintenance;
 use super::{Answers, Door};
 use crate::api::ETCD_VERSION;
-use crate::model::{KeyRange, Need, RangeOp, Revision};
+use crate::model::{KeyRange, RangeOp, Revision};
+use crate::service::Demand;
 use crate::service::{Consistency, Context, ReadOptions, SnapshotStream};
 use futures_util::{StreamExt, stream};
 use std::time::Duration;
@@ -41,7 +42,7 @@ impl Maintenance for Door {
             }
             // An alarm here is a fact about the store: it goes when its cause does, and not before.
             AlarmAction::Deactivate => {
-                let allowed = self.service().may(&context, &Need::Operate);
+                let allowed = self.service().authorize(&context.caller, &Demand::on_call());
                 allowed.map_err(|failure| self.failed(&failure))?;
                 Ok(Response::new(pb::AlarmResponse { header: Some(self.now()), alarms: Vec::new() }))
             }

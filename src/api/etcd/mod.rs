@@ -23,7 +23,7 @@ mod pb;
 mod pieces;
 mod watch;
 
-use super::access::{Credentials, client, method_admits};
+use super::access::{Credentials, client, is_on_call_method, method_admits};
 use super::until::{Last, until};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
@@ -80,6 +80,7 @@ pub(super) struct Door {
     service: Service,
     /// By what a namespace's clients reach it, which the members' addresses do not.
     url: Option<Arc<str>>,
+    trail: Option<Arc<Trail>>,
 }
 
 #[derive(Clone)]
@@ -120,7 +121,7 @@ macro_rules! answered {
 impl Etcd {
     pub(super) fn new(state: Arc<State>) -> Self {
         let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
-        let door = Door { service: state.service.clone(), state, url: None };
+        let door = Door { service: state.service.clone(), state, url: None, trail: None };
         Self { door, reflection: reflection(), gateway: gateway::Gateway::new(), message_bytes_max }
     }
 
@@ -177,7 +178,7 @@ impl Etcd {
         let identified = match credentials {
             Ok(credentials) => {
                 credentials.tell(trail);
-                self.door.introduce(named.as_deref(), credentials, from, (admits, trail)).await
+                self.door.introduce(named.as_deref(), credentials, from, path, trail).await
             }
             Err(refusal) => Err(refusal.into()),
         };
@@ -194,7 +195,7 @@ impl Etcd {
         };
         // However it was named: a namespace's root is none of the cluster's.
         if service.namespace().is_some() && admits == Admits::Operators {
-            return Err(status(&Rejection::PermissionDenied(Need::Operate).into()));
+            return Err(self.door.of(service, request).failed(&Rejection::PermissionDenied(Need::Operate).into()));
         }
         let door = self.door.of(service, request);
         request.extensions_mut().insert(identity);
@@ -318,16 +319,24 @@ impl Door {
         named: Option<&str>,
         credentials: Credentials,
         from: Option<IpAddr>,
-        (admits, trail): (Admits, Option<&Arc<Trail>>),
+        path: &str,
+        trail: Option<&Arc<Trail>>,
     ) -> Result<(Bearer, Service), Failure> {
         let (bearer, service) = self.service.enter(named, credentials.shown(), from).await?;
         if let Some(trail) = trail {
-            trail.identified(&bearer.caller);
+            service.audit_caller(trail, &bearer.caller, credentials.shown());
             if let Some(name) = service.namespace() {
                 trail.within(name);
             }
         }
-        service.admit_caller(&bearer.caller, admits, Duration::from_millis(TIMEOUT_ETCD_MS)).await?;
+        service
+            .admit_for_duty(
+                &bearer.caller,
+                method_admits(path),
+                is_on_call_method(path),
+                Duration::from_millis(TIMEOUT_ETCD_MS),
+            )
+            .await?;
         Ok((bearer, service))
     }
 
@@ -336,7 +345,7 @@ impl Door {
         let host = service.namespace().and_then(|_| addressed::host(request.uri(), request.headers()));
         let scheme = if request.extensions().get::<Encrypted>().is_some() { "https" } else { "http" };
         let url = host.map(|host| format!("{scheme}://{host}").into());
-        Self { state: Arc::clone(&self.state), service, url }
+        Self { state: Arc::clone(&self.state), service, url, trail: request.extensions().get().cloned() }
     }
 
     fn service(&self) -> &Service {
@@ -344,6 +353,7 @@ impl Door {
     }
 
     fn failed(&self, failure: &Failure) -> Status {
+        self.trail.iter().for_each(|trail| trail.failed(failure));
         status(failure)
     }
 

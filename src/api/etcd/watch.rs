@@ -288,6 +288,9 @@ impl Session {
         let at = header(&self.side.door.service().header());
         let created = |watch_id| pb::WatchResponse { header: Some(at), watch_id, created: true, ..Default::default() };
         let opened = self.side.door.service().watch(&context, request).await;
+        if let (Some(trail), Err(failure)) = (&trail, &opened) {
+            trail.failed(failure);
+        }
         told(opened.as_ref().map_or_else(|failure| status(failure).code(), |_| Code::Ok));
         match opened {
             Ok(mut answer) => {

@@ -5,15 +5,17 @@ use super::fields::{Fields, parse_body};
 use super::keys::named;
 use super::query::Names;
 use super::{idempotency, rules};
-use crate::api::access::Reach;
+use crate::api::access::{Credentials, Reach, client};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply, WRITE};
 use crate::api::json::{Value, Writer};
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::status::Code;
 use crate::env::moment;
-use crate::model::ReadyRole;
-use crate::service::{Answer, Context, Header, KeyHolder, KeyInfo, Password, RoleInfo, UserInfo};
+use crate::model::Need;
+use crate::model::rule::{Rule, list_rules};
+use crate::service::auth::RoleEdit;
+use crate::service::{Answer, Context, Header, Holdings, KeyHolder, KeyInfo, Password, RoleInfo, Service, UserInfo};
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
@@ -24,6 +26,11 @@ const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 
 const CHANGE: Names = Names { allowed: &[WRITE, ALWAYS] };
 const CHANGE_IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, WRITE, ALWAYS] };
+
+const USER_GET: Names = Names { allowed: &[NAMESPACE, ALWAYS, &["details"]] };
+const USER_DELETE: Names = Names { allowed: &[NAMESPACE, WRITE, ALWAYS, &["all"]] };
+/// An answer lists so many of a user's leases and claims, and counts the rest.
+const HOLDINGS_SHOWN_MAX: usize = 1_000;
 
 /// The context of a request that changes something and says all by its path.
 pub(super) fn bare(call: &mut Call) -> Result<Context, Problem> {
@@ -113,10 +120,42 @@ pub(super) fn deleted(call: &mut Call, header: Header) -> Outcome {
 }
 
 fn write_user(json: &mut Writer, user: &UserInfo) {
+    write_user_and(json, user, None, |_| ());
+}
+
+fn write_user_and(json: &mut Writer, user: &UserInfo, last_login_ms: Option<u64>, more: impl FnOnce(&mut Writer)) {
     json.open();
     json.text("name", &user.name);
     texts(json, "roles", &user.roles);
     json.bool("has_password", user.has_password);
+    if let Some(at_ms) = last_login_ms {
+        json.text("last_login_at", &moment(at_ms));
+    }
+    more(json);
+    json.close();
+}
+
+fn write_holdings(json: &mut Writer, Holdings { tokens, leases, claims }: &Holdings) {
+    json.name("holdings");
+    json.open();
+    json.name("tokens");
+    json.open_list();
+    tokens.iter().for_each(|token| write_token(json, token, None));
+    json.close_list();
+    texts(json, "leases", &leases.iter().take(HOLDINGS_SHOWN_MAX).map(|id| format!("{id:016x}")).collect::<Vec<_>>());
+    json.name("claims");
+    json.open_list();
+    for claim in claims.iter().take(HOLDINGS_SHOWN_MAX) {
+        json.open();
+        json.text("kind", claim.kind.singular());
+        json.text("name", &claim.name);
+        json.close();
+    }
+    json.close_list();
+    json.count(
+        "more",
+        [leases.len(), claims.len()].iter().map(|count| count.saturating_sub(HOLDINGS_SHOWN_MAX) as u64).sum(),
+    );
     json.close();
 }
 
@@ -124,15 +163,23 @@ pub(crate) async fn users(call: &mut Call) -> Outcome {
     let query = call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.user_infos(&call.context(&query)?).await?;
-    list(call, "users", &answer, write_user)
+    let service = call.service.clone();
+    list(call, "users", &answer, |json, user| write_user_and(json, user, service.last_login_ms(&user.name), |_| ()))
 }
 
 pub(crate) async fn user(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&USER_GET)?;
     call.accepts(&["application/json"])?;
-    let (context, name) = (call.context(&query)?, named(call, "name", "user")?);
-    let answer = call.service.user_info(&context, &name).await?;
-    one(call, StatusCode::OK, answer.header, |json| write_user(json, &answer.body))
+    let (service, context, name) = (call.service.clone(), call.context(&query)?, named(call, "name", "user")?);
+    let Answer { header, body: user, .. } = service.user_info(&context, &name).await?;
+    let holdings = if query.flag("details")? { Some(service.list_holdings(&context, &name).await?) } else { None };
+    let write_details = |json: &mut Writer| {
+        let Some(holdings) = &holdings else { return };
+        json.name("rules");
+        rules::write(json, service.list_role_rules(&user.roles));
+        write_holdings(json, holdings);
+    };
+    one(call, StatusCode::OK, header, |json| write_user_and(json, &user, service.last_login_ms(&name), write_details))
 }
 
 pub(crate) async fn add_user(call: &mut Call) -> Outcome {
@@ -150,37 +197,72 @@ pub(crate) async fn add_user(call: &mut Call) -> Outcome {
 pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
     let name = named(call, "name", "user")?;
     let (context, body) = change(call).await?;
+    call.service.confirm(&context).await?;
+    let (as_root, is_own) =
+        (call.service.may(&context, &Need::Administer), call.service.is_own_account(&call.caller, &name));
+    if !is_own {
+        as_root.clone()?;
+    }
     let mut fields = members(&body)?;
     let password = fields.text("password")?.map(|password| Password::new(password.into_owned()));
-    let roles = strings(&mut fields, "roles")?;
+    let (roles, current) = (strings(&mut fields, "roles")?, fields.text("current_password")?);
     fields.finish()?;
     if password.is_none() && roles.is_none() {
         return Err(Problem::body("give at least one of `password` and `roles`").text("parameter", "password"));
     }
-    let answer = call.service.user_change(&context, &name, password, roles).await?;
+    let answer = match password {
+        Some(new) if is_own && roles.is_none() && (current.is_some() || as_root.is_err()) => {
+            let current = match (current, Credentials::of(&call.parts.headers)) {
+                (Some(current), _) => current.into_owned(),
+                (None, Ok(Credentials::Password { password, .. })) => password,
+                (None, _) => return Err(missing("current_password").hint("send it too, or use `tenure passwd`")),
+            };
+            call.service.change_own_password(&context, client(&call.parts.extensions), &current, new).await?
+        }
+        _ if current.is_some() => {
+            return Err(Problem::body("`current_password` is only for changing your own password, without `roles`")
+                .text("parameter", "current_password"));
+        }
+        password => call.service.user_change(&context, &name, password, roles).await?,
+    };
     one(call, StatusCode::OK, answer.header, |json| write_user(json, &answer.body))
 }
 
 pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
     let name = named(call, "name", "user")?;
-    let context = bare(call)?;
-    let answer = call.service.user_delete(&context, name).await?;
-    deleted(call, answer.header)
+    let query = call.query(&USER_DELETE)?;
+    idempotency::refuse(call)?;
+    let answer = call.service.remove_user(&call.context(&query)?, &name, query.flag("all")?).await?;
+    let revision = answer.header.revision;
+    one(call, StatusCode::OK, answer.header, |json| {
+        json.open();
+        json.int("deleted", 1);
+        json.int("revision", revision);
+        if answer.body != Holdings::default() {
+            write_holdings(json, &answer.body);
+        }
+        json.close();
+    })
 }
 
+/// Writes a role that the store has defined itself.
 fn write_role(json: &mut Writer, role: &RoleInfo) {
-    json.open();
-    json.text("name", &role.name);
-    json.name("rules");
-    json.open_list();
-    match (role.ready, &role.permissions) {
-        (Some(ReadyRole::Backup), _) => rules::write_whole(json, "backup"),
-        (Some(ReadyRole::Operator), _) => rules::write_whole(json, "operate"),
-        (_, None) => rules::write_whole(json, "admin"),
-        (_, Some(permissions)) => rules::write(json, permissions),
+    write_rules(json, &role.name, list_rules(role.permissions.as_deref().unwrap_or_default()), false);
+}
+
+fn write_any_role(json: &mut Writer, service: &Service, role: &RoleInfo) {
+    if !service.is_builtin_role(&role.name) {
+        return write_role(json, role);
     }
-    json.close_list();
-    json.bool("builtin", role.ready.is_some() || role.permissions.is_none());
+    write_rules(json, &role.name, service.list_role_rules(std::slice::from_ref(&role.name)).collect(), true);
+}
+
+fn write_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool) {
+    json.open();
+    json.text("name", role);
+    json.name("rules");
+    rules::write(json, rules);
+    json.bool("builtin", is_builtin);
     json.close();
 }
 
@@ -188,7 +270,8 @@ pub(crate) async fn roles(call: &mut Call) -> Outcome {
     let query = call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.role_infos(&call.context(&query)?).await?;
-    list(call, "roles", &answer, write_role)
+    let service = call.service.clone();
+    list(call, "roles", &answer, |json, role| write_any_role(json, &service, role))
 }
 
 pub(crate) async fn role(call: &mut Call) -> Outcome {
@@ -196,14 +279,15 @@ pub(crate) async fn role(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let (context, name) = (call.context(&query)?, named(call, "name", "role")?);
     let answer = call.service.role_info(&context, &name).await?;
-    one(call, StatusCode::OK, answer.header, |json| write_role(json, &answer.body))
+    let service = call.service.clone();
+    one(call, StatusCode::OK, answer.header, |json| write_any_role(json, &service, &answer.body))
 }
 
 pub(crate) async fn add_role(call: &mut Call) -> Outcome {
     let (context, body) = change(call).await?;
     let mut fields = members(&body)?;
     let name = fields.text("name")?.ok_or_else(|| missing("name"))?.into_owned();
-    let permissions = rules::read(fields.list("rules")?)?;
+    let permissions = rules::read("rules", fields.list("rules")?)?;
     fields.finish()?;
     let answer = call.service.role_put(&context, &name, permissions, false).await?;
     let reply = one(call, StatusCode::CREATED, answer.header, |json| write_role(json, &answer.body.0))?;
@@ -214,12 +298,29 @@ pub(crate) async fn put_role(call: &mut Call) -> Outcome {
     let name = named(call, "name", "role")?;
     let (context, body) = change(call).await?;
     let mut fields = members(&body)?;
-    let permissions = rules::read(fields.list("rules")?)?;
+    let permissions = rules::read("rules", fields.list("rules")?)?;
     fields.finish()?;
     let answer = call.service.role_put(&context, &name, permissions, true).await?;
     let (role, is_new) = answer.body;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     one(call, status, answer.header, |json| write_role(json, &role))
+}
+
+pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
+    let name = named(call, "name", "role")?;
+    let (context, body) = change(call).await?;
+    let mut fields = members(&body)?;
+    let edit = RoleEdit {
+        grant: rules::read("grant", fields.list("grant")?)?,
+        revoke: rules::read("revoke", fields.list("revoke")?)?,
+        new_name: fields.text("name")?.map(std::borrow::Cow::into_owned),
+    };
+    fields.finish()?;
+    if edit.grant.is_empty() && edit.revoke.is_empty() && edit.new_name.is_none() {
+        return Err(Problem::body("give at least one of `grant`, `revoke` and `name`").text("parameter", "grant"));
+    }
+    let answer = call.service.edit_role(&context, &name, &edit).await?;
+    one(call, StatusCode::OK, answer.header, |json| write_role(json, &answer.body))
 }
 
 pub(crate) async fn delete_role(call: &mut Call) -> Outcome {

@@ -1,5 +1,6 @@
 //! Authentication as a whole, and who asks: `/v1/auth`.
 
+use super::fields::Fields;
 use super::query::Names;
 use super::ttl::expires_at;
 use super::{accounts, rules};
@@ -7,12 +8,16 @@ use crate::api::access::{Credentials, SESSION_COOKIE, client};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
+use crate::model::auth::ON_CALL;
 use crate::model::limits::{AUTH_TOKEN_TTL_MAX_S, AUTH_TOKEN_TTL_MIN_S};
 use crate::model::namespace::DEFAULT_NAME;
+use crate::model::reserved::SEPARATOR;
+use crate::model::rule::Action;
 use crate::model::{Access, Caller, Need, ROOT};
 use crate::net::tls::Certificate;
+use crate::service::auth::Grant;
 use crate::service::auth::jwt;
-use crate::service::{Header, Password};
+use crate::service::{Coverage, Demand, Header, NarrowRight, Password};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, SET_COOKIE};
 use std::time::Duration;
@@ -103,7 +108,7 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
 }
 
 /// No script of a page can read it, no other site can send it, and it never leaves without TLS but on this host.
-fn set_cookie(reply: &mut Reply, token: &str, seconds: u64) {
+pub(super) fn set_cookie(reply: &mut Reply, token: &str, seconds: u64) {
     let cookie = format!("{SESSION_COOKIE}={token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict; Secure");
     if let Ok(mut cookie) = HeaderValue::try_from(cookie) {
         cookie.set_sensitive(true);
@@ -141,10 +146,8 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     let is_for_browser = query.flag("cookie")?;
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
-    let name = match &call.caller {
-        Caller::User { name, .. } | Caller::External { name, .. } | Caller::Tenant { name, .. } => Some(name.clone()),
-        Caller::Anonymous | Caller::System => None,
-    };
+    let name = call.caller.name().map(str::to_owned);
+    let home = call.service.find_home(&call.caller);
     let shown = Credentials::of(&call.parts.headers).map_err(crate::model::Rejection::from)?;
     let via = match shown {
         _ if name.is_none() => None,
@@ -154,12 +157,11 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
         Credentials::Certificate(_) | Credentials::Nothing => Some("mtls"),
     };
     let (roles, header) = match (&call.caller, &name) {
-        (Caller::External { roles, .. }, _) => (roles.clone(), None),
-        (caller, Some(name)) => {
-            // The cluster's root may be in any namespace.
-            let is_of_cluster = matches!(caller, Caller::User { .. });
-            let service = if is_of_cluster { &call.state.service } else { &call.service };
-            let answer = service.user(&context, name).await?;
+        (Caller::External { roles, .. }, _) => {
+            (roles.iter().filter(|role| !role.contains(SEPARATOR)).cloned().collect(), None)
+        }
+        (_, Some(name)) => {
+            let answer = home.user(&context, name).await?;
             (answer.body, Some(answer.header))
         }
         (_, None) => (Vec::new(), None),
@@ -170,6 +172,11 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     accounts::texts(&mut json, "roles", &roles);
     accounts::maybe_text(&mut json, "via", via);
     json.text("namespace", call.service.namespace().map_or(DEFAULT_NAME, |name| name));
+    if name.is_some() {
+        json.text("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
+        json.name("rules");
+        rules::write(&mut json, call.service.list_role_rules(&call.service.list_caller_roles(&call.caller)));
+    }
     json.close();
     let mut reply = call.json(StatusCode::OK, header, json)?;
     if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::of(&call.parts.headers)) {
@@ -181,22 +188,8 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
 pub(crate) async fn check(call: &mut Call) -> Outcome {
     let (context, body) = accounts::change(call).await?;
     let mut fields = accounts::members(&body)?;
-    let action = fields.text("action")?.ok_or_else(|| accounts::missing("action"))?;
     let user = fields.text("user")?;
-    let target = rules::target(&mut fields)?;
-    fields.finish()?;
-    let needs = match (&*action, &target) {
-        ("admin", None) => vec![Need::Administer],
-        ("operate", None) => vec![Need::Operate],
-        ("backup", None) => vec![Need::Backup],
-        (_, Some(target)) => {
-            let access = rules::access(&action, target).ok_or_else(|| unknown_action(&action))?;
-            needs(access, target)
-        }
-        ("read" | "write" | "lock", None) => return Err(accounts::missing("key")),
-        _ => return Err(unknown_action(&action)),
-    };
-    let answer = call.service.can(&context, user.as_deref(), &needs).await?;
+    let answer = call.service.check_demand(&context, user.as_deref(), &read_demand(fields)?).await?;
     let mut json = Writer::with_capacity(96);
     json.open();
     json.bool("allowed", answer.body.allowed);
@@ -205,13 +198,55 @@ pub(crate) async fn check(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-fn needs(access: Access, target: &rules::Target) -> Vec<Need> {
-    let read = target.ranges().iter().filter(|_| access.reads()).cloned().map(Need::Read);
-    let write = target.ranges().iter().filter(|_| access.writes()).cloned().map(Need::Write);
-    read.chain(write).collect()
+pub(crate) async fn who(call: &mut Call) -> Outcome {
+    let (context, body) = accounts::change(call).await?;
+    let demand = read_demand(accounts::members(&body)?)?;
+    let answer = call.service.list_grants(&context, &demand).await?;
+    accounts::list(call, "grants", &answer, write_grant)
+}
+
+fn write_grant(json: &mut Writer, grant: &Grant) {
+    json.open();
+    json.text("role", &grant.role);
+    json.text("namespace", &grant.namespace);
+    let covers = match grant.coverage {
+        Coverage::All => "all",
+        Coverage::Part => "part",
+        Coverage::Indirect => "indirect",
+    };
+    json.text("covers", covers);
+    if let Some(users) = &grant.users {
+        accounts::texts(json, "users", users);
+        accounts::texts(json, "oidc_claims", &grant.claims);
+    }
+    json.close();
+}
+
+fn read_demand(mut fields: Fields<'_>) -> Result<Demand, Problem> {
+    let action = fields.text("action")?.ok_or_else(|| accounts::missing("action"))?;
+    let target = rules::target(&mut fields)?;
+    fields.finish()?;
+    let Some(target) = target else {
+        return match &*action {
+            "admin" => Ok(Demand::new(vec![Need::Administer])),
+            "operate" => Ok(Demand::new(vec![Need::Operate])),
+            "backup" => Ok(Demand::new(vec![Need::Backup])),
+            ON_CALL => Ok(Demand::on_call()),
+            "read" | "write" | "lock" | "take" => Err(accounts::missing("key")),
+            _ => Err(unknown_action(&action)),
+        };
+    };
+    let (access, narrow_right) = match rules::parse_action(&action, &target).ok_or_else(|| unknown_action(&action))? {
+        Action::Access(access) => (access, None),
+        Action::Take => (Access::ReadWrite, Some(NarrowRight::Take)),
+    };
+    let ranges = target.to_ranges();
+    let read = ranges.iter().filter(|_| access.reads()).cloned().map(Need::Read);
+    let write = ranges.iter().filter(|_| access.writes()).cloned().map(Need::Write);
+    Ok(Demand { needs: read.chain(write).collect(), narrow_right })
 }
 
 fn unknown_action(action: &str) -> Problem {
-    let known = "`read` or `write` with keys, `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate` or `backup` alone";
+    let known = "`read` or `write` with keys, `take` or `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate`, `on-call` or `backup` alone";
     Problem::body(format!("`{action}` is not possible here: an action is {known}")).text("parameter", "action")
 }

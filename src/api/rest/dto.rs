@@ -2,6 +2,8 @@
 
 use crate::api::json::Writer;
 use crate::env::moment;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::reserved::Author;
 use crate::model::{DeleteReason, KeyValue, LeaseId, Revision, Stamp};
 
 /// Whether an entry is written with its value or only with its size.
@@ -66,7 +68,11 @@ pub(crate) fn stamp(json: &mut Writer, stamp: &Stamp) {
         json.text("at", &moment(stamp.at_ms));
     }
     if let Some(author) = &stamp.author {
-        json.text("by", author);
+        let Author { name, is_visitor } = Author::parse(author);
+        json.text("by", name);
+        if is_visitor {
+            json.text("by_namespace", DEFAULT_NAME);
+        }
     }
 }
 

@@ -39,7 +39,7 @@ fn is_base64(query: &Query, parameter: &str) -> Result<bool, Problem> {
 }
 
 /// The name in a path: what stands between the route's fixed part and the next slash.
-pub(super) fn decode_name(call: &Call, parameter: &str) -> Result<String, Problem> {
+pub(crate) fn decode_name(call: &Call, parameter: &str) -> Result<String, Problem> {
     let bytes = percent_decode(call.raw_key().split('/').next().unwrap_or_default());
     let (bytes, encoding) = if is_base64(&Query::parse_one(call.parts.uri.query(), "name_encoding")?, "name_encoding")?
     {

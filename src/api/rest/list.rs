@@ -13,8 +13,8 @@ use crate::api::problem::{Around, Problem};
 use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::{
-    Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision, SortOrder,
-    TxnReply, Why,
+    Caller, Command, Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision,
+    SortOrder, Txn, TxnReply, Why,
 };
 use crate::service::{Admission, Context, KeyChange, Point, ReadOptions, Service, Tried, TriedKey};
 use bytes::Bytes;
@@ -363,7 +363,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let context = call.context(&query)?;
     let prev_kv = query.flag("prev")?;
     if query.flag("dry_run")? {
-        return dry_run(call, &context, range).await;
+        return dry_run(call, &context, range, prev_kv).await;
     }
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
     let op = Op::Delete { range, prev_kv };
@@ -397,7 +397,13 @@ fn delete_range(query: &Query) -> Result<KeyRange, Problem> {
     }
 }
 
-async fn dry_run(call: &mut Call, context: &Context, range: KeyRange) -> Outcome {
+/// Counts the keys instead of trying to delete them, which costs far less.
+async fn dry_run(call: &mut Call, context: &Context, range: KeyRange, prev_kv: bool) -> Outcome {
+    let delete = Txn { success: vec![Op::Delete { range: range.clone(), prev_kv }], ..Txn::default() };
+    let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(Command::Txn(delete)) };
+    call.service.confirm(context).await?;
+    call.service.authorize(&context.caller, &command)?;
+    let context = &Context { caller: Caller::System, ..context.clone() };
     let op = ListOp { keys_only: true, count: true, ..ListOp::newest(range, DRY_RUN_KEYS_MAX as u64) };
     let answer = call.service.list(context, ReadOptions::default(), op).await?;
     let page = answer.body;

@@ -24,7 +24,7 @@ use std::time::Duration;
 const PLAIN: Names = Names { allowed: &[ALWAYS] };
 const COMPACT: Names = Names { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
 const RESTORE: Names = Names { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases"], ALWAYS] };
-const SNAPSHOT: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
+const IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 const HASH: Names = Names { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: Names = Names { allowed: &[&["level", "for"], ALWAYS] };
 const LEVELS: [(&str, &str); 5] =
@@ -60,7 +60,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn status(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
+    call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let status = call.service.status();
     // What was seen before a disk came to stand still says nothing of now.
@@ -243,7 +243,7 @@ fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) 
 }
 
 pub(crate) async fn snapshot(call: &mut Call) -> Outcome {
-    let query = call.query(&SNAPSHOT)?;
+    let query = call.query(&IN_NAMESPACE)?;
     let context = call.context(&query)?;
     let answer = call.service.snapshot(&context).await?;
     let mut header = answer.header;

@@ -23,6 +23,7 @@ pub(crate) mod list;
 pub(crate) mod maintenance;
 mod media;
 pub(crate) mod namespaces;
+pub(crate) mod oidc;
 pub(crate) mod query;
 pub(crate) mod ratelimits;
 pub(crate) mod revert;

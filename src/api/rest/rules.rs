@@ -6,42 +6,11 @@
 use super::fields::Fields;
 use crate::api::json::{Node, Value, Writer};
 use crate::api::problem::Problem;
-use crate::model::{Access, ClaimKind, ClaimName, KeyRange, Permission, ReadyRole};
+use crate::model::auth::ON_CALL;
+use crate::model::rule::{Action, CLAIM_KINDS, Rule, Target};
+use crate::model::{Access, KeyRange, Permission, ReadyRole};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-
-const KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
-
-/// What a rule is about.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Target {
-    ranges: Vec<KeyRange>,
-    is_claim: bool,
-}
-
-/// The keys of the claims whose names fit: `deploy`, or `deploy*` for all that begin so.
-fn claims(kind: ClaimKind, pattern: &str) -> Vec<KeyRange> {
-    match pattern.strip_suffix('*') {
-        Some("") => vec![KeyRange::prefix(kind.root())],
-        Some(begin) => vec![KeyRange::prefix(ClaimName::new(kind, begin).base())],
-        None => {
-            let name = ClaimName::new(kind, pattern);
-            // A semaphore's limit has a key of its own.
-            let limit = (kind == ClaimKind::Semaphore).then(|| KeyRange::key(name.base()));
-            limit.into_iter().chain([name.claims()]).collect()
-        }
-    }
-}
-
-/// The other way round; nothing for keys that are no claims, or without those that belong to them.
-fn pattern(Permission { range, access }: &Permission, all: &[Permission]) -> Option<(ClaimKind, String)> {
-    let kind = KINDS.into_iter().find(|kind| range.start.starts_with(&kind.root()))?;
-    let (of, rest) = ClaimName::of_key(kind, &range.start)?;
-    let pattern = if rest.is_some() { of.name } else { format!("{}*", of.name) };
-    let ranges = claims(kind, &pattern);
-    let is_there = |range: &KeyRange| all.iter().any(|other| other.range == *range && other.access == *access);
-    (ranges.last() == Some(range) && ranges.iter().all(is_there)).then_some((kind, pattern))
-}
 
 /// There is no empty key, and a permission begins with a key.
 fn begin_with_a_key(range: &mut KeyRange) {
@@ -53,54 +22,49 @@ fn begin_with_a_key(range: &mut KeyRange) {
 /// What the members of an object name: one key, or several, or claims. `None` if they name nothing.
 pub(super) fn target(fields: &mut Fields<'_>) -> Result<Option<Target>, Problem> {
     let mut found = Vec::new();
-    found.extend(fields.key()?.map(|key| vec![KeyRange::key(key)]));
-    found.extend(fields.bytes("prefix", "prefix_base64")?.map(|prefix| vec![KeyRange::prefix(prefix)]));
+    found.extend(fields.key()?.map(KeyRange::key));
+    found.extend(fields.bytes("prefix", "prefix_base64")?.map(KeyRange::prefix));
     let (start, end) = (fields.bytes("start", "start_base64")?, fields.bytes("end", "end_base64")?);
     if start.is_some() || end.is_some() {
-        found.push(vec![KeyRange { start: start.unwrap_or_default(), end }]);
+        found.push(KeyRange { start: start.unwrap_or_default(), end });
     }
     if fields.bool("all")? == Some(true) {
-        found.push(vec![KeyRange::all()]);
+        found.push(KeyRange::all());
     }
-    found.iter_mut().flatten().for_each(begin_with_a_key);
-    let keys = found.len();
-    for kind in KINDS {
-        found.extend(fields.text(kind.plural())?.map(|text| claims(kind, &text)));
+    found.iter_mut().for_each(begin_with_a_key);
+    let mut found: Vec<Target> = found.into_iter().map(Target::Keys).collect();
+    for kind in CLAIM_KINDS {
+        found.extend(fields.text(kind.plural())?.map(|text| Target::Claims { kind, pattern: text.into_owned() }));
     }
     if found.len() > 1 {
         let problem = "only one of `key`, `prefix`, `start` and `end`, `all`, `locks`, `semaphores` and `elections`";
         return Err(Problem::body(format!("give {problem}")).text("parameter", &fields.path("key")));
     }
-    Ok(found.pop().map(|ranges| Target { ranges, is_claim: keys == 0 }))
+    Ok(found.pop())
 }
 
-/// What an action comes to on a target; `None` if it is another target's.
-pub(super) fn access(action: &str, target: &Target) -> Option<Access> {
-    match action {
-        "read" => Some(Access::Read),
-        "write" => Some(Access::Write),
-        "lock" if target.is_claim => Some(Access::ReadWrite),
+/// Returns `None` if the action is unknown, or not possible on this target.
+pub(super) fn parse_action(action: &str, target: &Target) -> Option<Action> {
+    match (action, target) {
+        ("read", _) => Some(Action::Access(Access::Read)),
+        ("write", _) => Some(Action::Access(Access::Write)),
+        ("lock", Target::Claims { .. }) => Some(Action::Access(Access::ReadWrite)),
+        ("take", _) => Some(Action::Take),
         _ => None,
     }
 }
 
-impl Target {
-    pub(super) fn ranges(&self) -> &[KeyRange] {
-        &self.ranges
-    }
-}
-
-/// The permissions of a role's `rules`.
-pub(super) fn read(rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
+/// The permissions of a list of rules, which errors call `name`.
+pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
     let mut permissions: BTreeMap<KeyRange, (bool, bool)> = BTreeMap::new();
     for (index, rule) in rules.into_iter().enumerate() {
-        let mut fields = Fields::of(rule, format!("rules[{index}]"))?;
+        let mut fields = Fields::of(rule, format!("{name}[{index}]"))?;
         let actions = fields.list("actions")?;
         let target = target(&mut fields)?;
         let place = fields.path("actions");
         let wrong = |problem: String| Problem::body(format!("`{place}`: {problem}")).text("parameter", &place);
         if actions.is_empty() {
-            return Err(wrong("say what may be done: `read`, `write` or `lock`".to_owned()));
+            return Err(wrong("say what may be done: `read`, `write`, `take` or `lock`".to_owned()));
         }
         for action in actions {
             let Value::String(action) = action.value else { return Err(wrong("each is a string".to_owned())) };
@@ -111,12 +75,16 @@ pub(super) fn read(rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
                 let targets = "`key`, `prefix`, `start` and `end`, `all`, `locks`, `semaphores` or `elections`";
                 return Err(wrong(format!("say of what, by {targets}")));
             };
-            let access = access(&action, target).ok_or_else(|| {
-                let of = if target.is_claim { "`lock`, or `read` to look" } else { "`read` or `write`" };
+            let action = parse_action(&action, target).ok_or_else(|| {
+                let of = if matches!(target, Target::Claims { .. }) {
+                    "`take`, `lock`, or `read` to look"
+                } else {
+                    "`read` or `write`"
+                };
                 wrong(format!("`{action}` is not possible there: it takes {of}"))
             })?;
-            for range in &target.ranges {
-                let (reads, writes) = permissions.entry(range.clone()).or_default();
+            for Permission { range, access } in action.to_permissions(target) {
+                let (reads, writes) = permissions.entry(range).or_default();
                 *reads |= access.reads();
                 *writes |= access.writes();
             }
@@ -136,41 +104,29 @@ pub(super) fn read(rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
 fn whole(action: &str) -> Option<&'static str> {
     match action {
         "admin" => Some("root"),
+        ON_CALL => Some(ON_CALL),
         "backup" => Some(ReadyRole::Backup.name()),
         "operate" => Some(ReadyRole::Operator.name()),
         _ => None,
     }
 }
 
-pub(super) fn write(json: &mut Writer, permissions: &[Permission]) {
-    for permission in permissions {
-        let Permission { range, access } = permission;
-        let claims = pattern(permission, permissions);
-        let is_told = |other: &Permission| {
-            other.access == *access
-                && pattern(other, permissions)
-                    .is_some_and(|(kind, name)| self::claims(kind, &name).first() == Some(range))
-        };
-        if claims.is_none() && permissions.iter().any(is_told) {
-            continue;
-        }
+pub(super) fn write(json: &mut Writer, rules: impl IntoIterator<Item = Rule>) {
+    json.open_list();
+    for rule in rules {
         json.open();
         json.name("actions");
         json.open_list();
-        match access {
-            Access::ReadWrite if claims.is_some() => json.item_text("lock"),
-            _ => {
-                let actions = [(access.reads(), "read"), (access.writes(), "write")];
-                actions.iter().filter(|(has, _)| *has).for_each(|(_, action)| json.item_text(action));
-            }
-        }
+        rule.name_actions().iter().for_each(|action| json.item_text(action));
         json.close_list();
-        match claims {
-            Some((kind, pattern)) => json.text(kind.plural(), &pattern),
-            None => keys(json, range),
+        match rule {
+            Rule::On { target: Target::Claims { kind, pattern }, .. } => json.text(kind.plural(), &pattern),
+            Rule::On { target: Target::Keys(range), .. } => keys(json, &range),
+            Rule::Global(_) => {}
         }
         json.close();
     }
+    json.close_list();
 }
 
 fn keys(json: &mut Writer, range: &KeyRange) {
@@ -188,16 +144,6 @@ fn keys(json: &mut Writer, range: &KeyRange) {
     }
 }
 
-/// A rule that is about no keys.
-pub(super) fn write_whole(json: &mut Writer, action: &str) {
-    json.open();
-    json.name("actions");
-    json.open_list();
-    json.item_text(action);
-    json.close_list();
-    json.close();
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,16 +152,14 @@ mod tests {
 
     fn permissions(rules: &str) -> Result<Vec<Permission>, Problem> {
         match parse(rules.as_bytes()).unwrap().value {
-            Value::Array(rules) => read(rules),
+            Value::Array(rules) => read("rules", rules),
             _ => panic!("an array"),
         }
     }
 
     fn written(permissions: &[Permission]) -> String {
         let mut json = Writer::default();
-        json.open_list();
-        write(&mut json, permissions);
-        json.close_list();
+        write(&mut json, crate::model::rule::list_rules(permissions));
         String::from_utf8(json.into_bytes()).unwrap()
     }
 
@@ -224,6 +168,7 @@ mod tests {
         let rules = concat!(
             r#"[{"actions":["read"],"all":true},{"actions":["lock"],"elections":"*"},{"actions":["read"],"locks":"a/b"},"#,
             r#"{"actions":["lock"],"locks":"deploy*"},{"actions":["lock"],"semaphores":"builds"},"#,
+            r#"{"actions":["take"],"semaphores":"ci"},{"actions":["take"],"start":"jobs"},"#,
             r#"{"actions":["read","write"],"prefix":"app/"},{"actions":["write"],"key":"b"},"#,
             r#"{"actions":["read"],"start":"c","end":"e"},{"actions":["read"],"start":"x"}]"#
         );
@@ -255,10 +200,11 @@ mod tests {
         fn every_permission_reads_as_itself(
             start in prop_oneof![
                 "[a/*%]{0,6}".prop_map(String::into_bytes),
-                "_tenure/(locks|semaphores|elections)/[a/*%2F]{0,6}".prop_map(String::into_bytes),
+                "(_tenure/take/)?_tenure/(locks|semaphores|elections)/[a/*%2F]{0,6}".prop_map(String::into_bytes),
                 prop::collection::vec(any::<u8>(), 1..4),
             ],
             shape in 0..3,
+            access in prop::sample::select(&[Access::Read, Access::Write, Access::ReadWrite][..]),
         ) {
             let mut range = match shape {
                 0 if !start.is_empty() => KeyRange::key(start),
@@ -266,7 +212,7 @@ mod tests {
                 _ => KeyRange { end: Some([&start[..], b"~"].concat().into()), start: start.into() },
             };
             begin_with_a_key(&mut range);
-            let permission = vec![Permission { range, access: Access::ReadWrite }];
+            let permission = vec![Permission { range, access }];
             prop_assert_eq!(&permissions(&written(&permission)).unwrap(), &permission);
         }
     }

@@ -33,7 +33,11 @@ pub(crate) async fn told(call: &mut Call, tried: Tried, tag: Option<HeaderValue>
 pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
     json.name("keys");
     json.open_list();
-    for TriedKey { key, change } in &tried.keys {
+    // Deleting a range or a lease takes no right to read, and does not reveal which keys there were.
+    let can_read = |tried: &TriedKey| call.service.authorize(&call.caller, &KeyRange::key(tried.key.clone())).is_ok();
+    let shown: Vec<&TriedKey> =
+        tried.keys.iter().filter(|tried| tried.change != KeyChange::Deleted || can_read(tried)).collect();
+    for TriedKey { key, change } in &shown {
         json.open();
         json.key(key);
         let change = match change {
@@ -45,7 +49,7 @@ pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
         json.close();
     }
     json.close_list();
-    let keys = tried.keys.iter().map(|tried| tried.key.clone()).collect();
+    let keys = shown.iter().map(|tried| tried.key.clone()).collect();
     json.name("watched");
     json.open_list();
     for Watched { range, watchers } in call.service.watched(keys).await {

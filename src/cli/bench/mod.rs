@@ -45,6 +45,7 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
         _ => tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build(),
     };
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
+    runtime.block_on(session.client.choose_password(&session.client.endpoints()[0]));
     let outcome = match command {
         BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure(command, &mut session))),
         BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure(args, &mut session))),

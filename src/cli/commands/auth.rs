@@ -1,23 +1,21 @@
-//! `auth`, `login`, `logout`, `whoami` and `can`: whether one has to say who one is, and who that is.
+//! `auth`, `login` and `logout`: turning authentication on and off, and keeping a log-in.
 
-use super::accounts::{at, keys, with_json};
-use super::listing::{MODES, joined, text};
-use crate::cli::account_args::{Action, Can, Login};
+use super::accounts::{at, send_and_print, with_json};
+use super::listing::{joined, text};
+use crate::cli::account_args::Login;
 use crate::cli::args::{Global, ResetRoot};
-use crate::cli::credentials::{login as signed, new_login};
-use crate::cli::exit::{CliError, DENIED};
+use crate::cli::credentials::{list_readings, login as signed, new_login};
+use crate::cli::exit::CliError;
 use crate::cli::logins;
-use crate::cli::output::Mode;
 use crate::cli::session::{Session, block_on, duration_text, note};
 use crate::client::{Credentials, Error, Method, Request, oidc};
 use crate::node::rescue;
-use clap::ValueEnum as _;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 const AUTH: &str = "/v1/auth";
 const LOGIN: &str = "/v1/auth/login";
-const WHOAMI: &str = "/v1/auth/whoami";
+pub(super) const WHOAMI: &str = "/v1/auth/whoami";
 const ROOT: &str = "root";
 const INSTEAD: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// For who has just turned authentication on.
@@ -25,6 +23,7 @@ const FIRST_LOGIN: Duration = Duration::from_secs(12 * 3_600);
 
 pub(in crate::cli) fn reset_root(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
     let (_, password) = signed(ROOT, global.password_file.as_deref(), "--password-file FILE")?;
+    let (password, _) = list_readings(password, ROOT, global.password_file.as_deref());
     block_on(async {
         let reset = rescue::reset_root(&args.data_dir, &password).await;
         reset.map_err(|error| {
@@ -59,7 +58,10 @@ pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
         match session.send(&Request::new(Method::Get, AUTH)).await {
             // Nobody would be told.
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {
-                return session.out.line("authentication is on already");
+                return report_already_on(&mut session);
+            }
+            Ok(answer) if answer.json::<Value>()?["enabled"] == true => {
+                return report_already_on(&mut session);
             }
             asked => drop(asked?),
         }
@@ -104,6 +106,11 @@ pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
     })
 }
 
+fn report_already_on(session: &mut Session) -> Result<(), CliError> {
+    note("root's password has not changed; `tenure user passwd root` sets a new one");
+    session.out.line("authentication is on already")
+}
+
 pub(in crate::cli) fn login(args: &Login, global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_as(global, Credentials::default())?;
     session.no_curl_with_secrets()?;
@@ -113,7 +120,15 @@ pub(in crate::cli) fn login(args: &Login, global: &Global) -> Result<(), CliErro
     let user = args.login.as_ref().or(global.user.as_ref());
     let Some(user) = user else { return Err(CliError::Usage("say who logs in: tenure login NAME".to_owned())) };
     let (name, password) = signed(&user.0, global.password_file.as_deref(), INSTEAD)?;
-    block_on(log_in(&mut session, &name, &password, args.lasts))
+    let (first, second) = list_readings(password, &user.0, global.password_file.as_deref());
+    block_on(async {
+        match (log_in(&mut session, &name, &first, args.lasts).await, second) {
+            (Err(CliError::Client(Error::Refused(problem))), Some(second)) if problem.status == 401 => {
+                log_in(&mut session, &name, &second, args.lasts).await
+            }
+            (outcome, _) => outcome,
+        }
+    })
 }
 
 /// With a code that is confirmed in a browser, which need not be on this host.
@@ -166,54 +181,6 @@ pub(in crate::cli) async fn logout(session: &mut Session) -> Result<(), CliError
     session.out.line("logged out")
 }
 
-pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError> {
-    show(session, &Request::new(Method::Get, WHOAMI), |found| match found["user"].as_str() {
-        Some(user) if found["namespace"] != json!("default") => {
-            format!(
-                "{user}, with the roles {}, in the namespace {}",
-                joined(&found["roles"]),
-                text(&found["namespace"])
-            )
-        }
-        Some(user) => format!("{user}, with the roles {}, by {}", joined(&found["roles"]), text(&found["via"])),
-        None => "nobody: authentication is off, and every request may do everything".to_owned(),
-    })
-    .await
-}
-
-/// No is an exit code, too.
-pub(in crate::cli) async fn can(session: &mut Session, can: &Can) -> Result<(), CliError> {
-    let action = can.action.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned());
-    let mut body = json!({"action": action});
-    match (&can.what, can.action) {
-        (Some(name), Action::Lock) => body["locks"] = json!(name),
-        (Some(what), _) => {
-            let (name, value) = keys(what);
-            body[name] = value;
-        }
-        (None, Action::Read | Action::Write | Action::Lock) => {
-            return Err(CliError::Usage(format!("say of what: tenure can {action} WHAT")));
-        }
-        (None, _) => {}
-    }
-    if let Some(user) = &can.of {
-        body["user"] = json!(user);
-    }
-    let mut allowed = true;
-    show(session, &with_json(Method::Post, "/v1/auth/check", &body), |found| {
-        allowed = found["allowed"] == json!(true);
-        format!("{}: {}", if allowed { "yes" } else { "no" }, text(&found["because"]))
-    })
-    .await?;
-    if allowed { Ok(()) } else { Err(CliError::Told(DENIED)) }
-}
-
 async fn show(session: &mut Session, request: &Request, say: impl FnOnce(&Value) -> String) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(request)? {
-        return Ok(());
-    }
-    let answer = session.send(request).await?;
-    let said = say(&answer.json()?);
-    if mode == Mode::Human { session.out.line(said) } else { session.out.json_as_sent(&answer.body) }
+    send_and_print(session, request, |found| vec![say(found)]).await.map(drop)
 }

@@ -26,6 +26,11 @@ struct RunningSetting {
 
 pub(in crate::cli) fn check(args: &ConfigCheck, out: &mut Out) -> Result<(), CliError> {
     let checked = ServerFlags::only_file(&args.file)?.check()?;
+    let warnings = [checked.warnings.clone(), checked.list_doubts()].concat();
+    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    if args.strict && !warnings.is_empty() {
+        return Err(CliError::other(format!("{}: --strict allows no warnings", args.file.display())));
+    }
     let set = checked.shown.iter().filter(|shown| shown.source != crate::node::config::Source::Default).count();
     out.line(format!("{}: fine, {set} settings", args.file.display()))?;
     out.flush()

@@ -19,7 +19,7 @@ use look::Examined;
 use owo_colors::Style;
 use serde_json::json;
 
-const NEEDS: &str = "with authentication on, this takes a user with the role `operator` or `root`, who may see the members' settings: \
+const NEEDS: &str = "with authentication on, this takes a user of the cluster with the role `on-call` or `root`, who may see the members' settings: \
                      --user NAME";
 
 pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {

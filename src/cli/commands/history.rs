@@ -3,7 +3,7 @@
 use crate::cli::args::History;
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Out, shown};
-use crate::cli::session::Session;
+use crate::cli::session::{Session, note};
 use crate::client::{BytesForm, Method, Request};
 use diffy::{Line, create_patch};
 use owo_colors::Style;
@@ -84,6 +84,7 @@ pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Re
         items.append(&mut page.items);
     }
     if mode == Mode::Human {
+        note_visitors(&items);
         let parse = |item| serde_json::from_value(item).map_err(|error| CliError::other(format!("history: {error}")));
         let items = items.into_iter().map(parse).collect::<Result<Vec<Item>, _>>()?;
         return if args.diff { diffs(session, &items, args.limit, page.more) } else { table(session, &items) };
@@ -97,6 +98,16 @@ pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Re
             items,
             more: page.more,
         }),
+    }
+}
+
+/// Tells the cluster's users from a namespace's own. The column `BY` has only their names, and scripts read it.
+pub(super) fn note_visitors(items: &[Value]) {
+    let visits = items.iter().filter(|item| item["by_namespace"].is_string());
+    let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
+    revisions.dedup();
+    if !revisions.is_empty() {
+        note(&format!("by a user of the cluster, not of this namespace: revision {}", revisions.join(", ")));
     }
 }
 

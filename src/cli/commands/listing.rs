@@ -16,17 +16,26 @@ pub(super) async fn list(
     columns: &[&str],
     row: impl Fn(&Value) -> Vec<String>,
 ) -> Result<(), CliError> {
+    list_answer(session, &Request::new(Method::Get, path), name, columns, row).await
+}
+
+pub(super) async fn list_answer(
+    session: &mut Session,
+    request: &Request,
+    name: &str,
+    columns: &[&str],
+    row: impl Fn(&Value) -> Vec<String>,
+) -> Result<(), CliError> {
     let mode = session.mode.among(MODES)?;
-    let request = Request::new(Method::Get, path);
-    if session.prints_curl(&request)? {
+    if session.prints_curl(request)? {
         return Ok(());
     }
-    let answer = session.send(&request).await?;
+    let answer = session.send(request).await?;
     if mode == Mode::Json {
         return session.out.json_as_sent(&answer.body);
     }
     let found: Value = answer.json()?;
-    let items = found[name].as_array().map(Vec::as_slice).unwrap_or_default();
+    let items = items(&found[name]);
     if mode == Mode::Ndjson {
         return items.iter().try_for_each(|item| session.out.json_line(item));
     }
@@ -44,4 +53,9 @@ pub(super) fn text(value: &Value) -> String {
 pub(super) fn joined(list: &Value) -> String {
     let items: Vec<String> = list.as_array().into_iter().flatten().map(text).collect();
     if items.is_empty() { "-".to_owned() } else { items.join(", ") }
+}
+
+/// The items of a list; none for anything else.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }

@@ -27,11 +27,15 @@ pub(super) mod recover;
 pub(super) mod register;
 pub(super) mod restore;
 mod restore_keys;
+pub(super) mod rights;
+pub(super) mod roles;
+mod rules;
 pub(super) mod serve;
 pub(super) mod status;
 pub(super) mod top;
 pub(super) mod transfer;
 pub(super) mod txn;
+pub(super) mod users;
 pub(super) mod watch;
 pub(super) mod write;
 

@@ -151,6 +151,7 @@ pub(in crate::cli) async fn log(session: &mut Session, args: &Log) -> Result<(),
                 Ok(vec![item.revision.to_string(), at, by, what, key, value])
             };
             let rows = items.iter().map(row).collect::<Result<Vec<_>, CliError>>()?;
+            super::history::note_visitors(&items);
             session.out.table(&["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
         }
     }

@@ -1,9 +1,12 @@
 //! Changes of users, roles and tokens: what they mean is the tables' affair, when they count is decided here.
 
-use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
+use crate::machine::state::leases::owner_hash;
+use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::stop::Stop;
 use crate::machine::writer::Machine;
+use crate::model::reserved::name_former_owner;
 use crate::model::{AuthCommand, AuthRefusal, Rejection, Reply};
+use std::sync::Arc;
 
 impl Machine {
     pub(super) fn change_auth(&mut self, command: &AuthCommand) -> Result<Reply, Stop> {
@@ -23,7 +26,27 @@ impl Machine {
         if matches!(command, AuthCommand::TokenIssue { .. }) && !root.auth.enabled() && !self.is_guarded {
             return Err(Rejection::from(AuthRefusal::NotEnabled).into());
         }
+        let before = root.auth.clone();
         root.auth.change(command, numbers, &mut root.sum).map_err(Rejection::from)?;
-        Ok(Reply::Auth { auth_revision: root.auth.revision(), revision: numbers.revision })
+        for change in command.list_changes() {
+            // Adding a user counts too: a namesake may have been removed before this feature level.
+            if let AuthCommand::UserAdd { name, .. } | AuthCommand::UserDelete { name } = change
+                && numbers.feature_level >= FEATURE_LEVEL_0_3
+                && before.user(name).is_some() != self.root.auth.user(name).is_some()
+            {
+                self.disown_leases(name);
+            }
+        }
+        Ok(Reply::Auth { auth_revision: self.root.auth.revision(), revision: numbers.revision })
+    }
+
+    fn disown_leases(&mut self, user: &str) {
+        let (root, former): (_, Arc<str>) = (&mut self.root, name_former_owner(user).into());
+        let owned: Vec<_> = root.leases.owners().filter(|(_, owner)| ***owner == *user).map(|(id, _)| id).collect();
+        for id in owned {
+            root.sum.remove(owner_hash(id, user));
+            root.sum.add(owner_hash(id, &former));
+            root.leases.own(id, Arc::clone(&former));
+        }
     }
 }

@@ -5,13 +5,17 @@
 //! A request lists the rights it needs as a whole; whether its caller has them is decided by the tables as
 //! they are then, so no right outlives its revocation.
 
+use super::rights::{NarrowRight, Rights};
 use crate::machine::state::auth::User;
 use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{
-    AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId,
-    NamespaceId, Need, Op, RangeOp, Rejection, Txn,
+    AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need,
+    Op, RangeOp, Rejection, Txn,
 };
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// Something that a caller was allowed to do.
@@ -74,9 +78,71 @@ pub(crate) enum Opened<'a> {
 pub trait Request {
     fn needs(&self, need: &mut dyn FnMut(Need));
 
-    /// Whether the right to compact stands in for `Need::Administer` in this request.
-    fn is_compaction(&self) -> bool {
-        false
+    /// A narrower right that is also enough for this request.
+    fn narrow_right(&self) -> Option<NarrowRight<'_>> {
+        None
+    }
+
+    /// As `needs`, but leaves out the operations that `is_waived` accepts.
+    fn needs_except(&self, _is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
+        self.needs(need);
+    }
+}
+
+/// Gets an operation, and the conditions that hold whenever it runs.
+type Waiver<'a> = &'a dyn Fn(&Op, &[Compare]) -> bool;
+
+/// Rights that are asked for without a command.
+#[derive(Debug, Clone)]
+pub(crate) struct Demand {
+    pub(crate) needs: Vec<Need>,
+    pub(crate) narrow_right: Option<NarrowRight<'static>>,
+}
+
+impl Demand {
+    pub(crate) fn new(needs: Vec<Need>) -> Self {
+        Self { needs, narrow_right: None }
+    }
+
+    pub(crate) fn on_call() -> Self {
+        Self { needs: vec![Need::Operate], narrow_right: Some(NarrowRight::OnCall) }
+    }
+}
+
+impl Request for Demand {
+    fn needs(&self, need: &mut dyn FnMut(Need)) {
+        self.needs.iter().cloned().for_each(need);
+    }
+
+    fn narrow_right(&self) -> Option<NarrowRight<'_>> {
+        self.narrow_right
+    }
+}
+
+/// What a caller may do in one namespace.
+pub(super) enum Standing<'a> {
+    Everything,
+    Nothing,
+    Limited(Rights<'a>),
+}
+
+impl Standing<'_> {
+    /// Returns the first right that a request needs and the caller lacks.
+    pub(super) fn find_missing<T: Request + ?Sized>(&self, request: &T) -> Option<Need> {
+        let rights = match self {
+            Self::Everything => return None,
+            Self::Nothing => None,
+            Self::Limited(rights) => Some(rights),
+        };
+        let (mut missing, narrow_right) = (None, request.narrow_right());
+        let is_waived =
+            |op: &Op, guards: &[Compare]| rights.is_some_and(|rights| rights.allows_as_own_claim(op, guards));
+        request.needs_except(&is_waived, &mut |need| {
+            if missing.is_none() && !rights.is_some_and(|rights| rights.allows(&need, narrow_right)) {
+                missing = Some(need);
+            }
+        });
+        missing
     }
 }
 
@@ -108,40 +174,57 @@ impl<'a> Tables<'a> {
         caller: &Caller,
         request: &'r T,
     ) -> Result<Authorized<&'r T>, Rejection> {
-        if !self.enabled() {
-            return Ok(Authorized(request));
+        match self.find_standing(caller)?.find_missing(request) {
+            Some(need) => Err(Rejection::PermissionDenied(need)),
+            None => Ok(Authorized(request)),
         }
-        let external;
+    }
+
+    pub(super) fn find_standing<'c>(self, caller: &'c Caller) -> Result<Standing<'c>, Rejection>
+    where
+        'a: 'c,
+    {
+        if !self.enabled() {
+            return Ok(Standing::Everything);
+        }
         let (name, user) = match (caller, self.cluster) {
-            (Caller::System, _) => return Ok(Authorized(request)),
+            (Caller::System, _) => return Ok(Standing::Everything),
             (Caller::Anonymous, _) => return Err(AuthRefusal::NobodyGiven.into()),
-            (Caller::User { .. } | Caller::External { .. }, Some((namespace, cluster))) => {
+            (Caller::User { name, .. } | Caller::External { name, .. }, Some((namespace, cluster))) => {
                 let cluster = Self::new(cluster, None);
                 if !cluster.enabled() {
                     return Err(AuthRefusal::NobodyGiven.into());
                 }
-                return cluster.authorize(caller, &Need::Namespace(namespace)).map(|_| Authorized(request));
+                if let Standing::Everything = cluster.find_standing(caller)? {
+                    return Ok(Standing::Everything);
+                }
+                let roles = self.list_provider_roles(caller);
+                if roles.is_empty() {
+                    return Err(Rejection::PermissionDenied(Need::Namespace(namespace)));
+                }
+                (qualify_name(name, DEFAULT_NAME).into(), Cow::Owned(User::external(&roles)))
             }
             (Caller::Tenant { namespace, name, auth_revision }, Some((own, _))) if *namespace == own => {
-                (name, self.user(name, *auth_revision)?)
+                (name.into(), Cow::Borrowed(self.user(name, *auth_revision)?))
             }
             (Caller::Tenant { .. }, Some((namespace, _))) => {
                 return Err(Rejection::PermissionDenied(Need::Namespace(namespace)));
             }
-            (Caller::Tenant { .. }, None) => return all(request, &|_| false),
-            (Caller::User { name, auth_revision }, None) => (name, self.user(name, *auth_revision)?),
-            (Caller::External { name, roles }, None) => {
-                external = User::external(roles);
-                (name, &external)
+            (Caller::Tenant { .. }, None) => return Ok(Standing::Nothing),
+            (Caller::User { name, auth_revision }, None) => {
+                (name.into(), Cow::Borrowed(self.user(name, *auth_revision)?))
             }
+            (Caller::External { name, roles }, None) => (name.into(), Cow::Owned(User::external(roles))),
         };
-        if user.is_root() {
-            return Ok(Authorized(request));
-        }
-        let may_compact = request.is_compaction()
-            && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3
-            && self.own.auth.lets_compact(user);
-        all(request, &|need| (may_compact && *need == Need::Administer) || has(self.own, (name, user), need))
+        Ok(if user.is_root() { Standing::Everything } else { Standing::Limited(Rights { root: self.own, name, user }) })
+    }
+
+    /// The roles that the identity provider gives a caller in this namespace, unless that is `default`.
+    fn list_provider_roles(self, caller: &Caller) -> Vec<String> {
+        let (Caller::External { roles, .. }, Some((id, cluster))) = (caller, self.cluster) else { return Vec::new() };
+        let here = cluster.namespaces.name_of(id).filter(|_| cluster.numbers.feature_level >= FEATURE_LEVEL_0_3);
+        let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here?)?.strip_suffix(SEPARATOR));
+        roles.map(str::to_owned).collect()
     }
 
     fn user(self, name: &str, auth_revision: i64) -> Result<&'a User, AuthRefusal> {
@@ -158,67 +241,31 @@ impl<'a> Tables<'a> {
             Caller::Anonymous | Caller::System => None,
             Caller::User { name, .. } if self.cluster.is_none() => self.own.auth.name_of(name),
             Caller::Tenant { name, .. } => self.own.auth.name_of(name),
-            Caller::User { name, .. } | Caller::External { name, .. } => Some(name.as_str().into()),
+            Caller::User { name, .. } | Caller::External { name, .. } => {
+                let is_visitor = self.cluster.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
+                Some(if is_visitor { qualify_name(name, DEFAULT_NAME).into() } else { name.as_str().into() })
+            }
         }
-    }
-}
-
-/// Grants a request if all that it needs is there.
-fn all<'a, T: Request + ?Sized>(
-    request: &'a T,
-    is_there: &dyn Fn(&Need) -> bool,
-) -> Result<Authorized<&'a T>, Rejection> {
-    let mut missing = None;
-    request.needs(&mut |need| {
-        if missing.is_none() && !is_there(&need) {
-            missing = Some(need);
-        }
-    });
-    match missing {
-        Some(need) => Err(Rejection::PermissionDenied(need)),
-        None => Ok(Authorized(request)),
-    }
-}
-
-/// Whether this user, who is not root, has a right.
-pub(super) fn has(root: &Root, (name, user): (&str, &User), need: &Need) -> bool {
-    let auth = &root.auth;
-    let (reads, writes) =
-        (|range: &KeyRange| auth.lets_read(user, range), |range: &KeyRange| auth.lets_write(user, range));
-    if user.roles.iter().filter_map(|role| auth.ready_role(role)).any(|role| role.allows(need)) {
-        return true;
-    }
-    // Nobody but its owner has a right to a lease without keys.
-    let on_lease = |id: LeaseId, may: &dyn Fn(&KeyRange) -> bool| {
-        let mut keys = root.attached.keys(id).peekable();
-        let owner = root.leases.owner(id);
-        owner.is_some_and(|owner| **owner == *name)
-            || (owner.is_none() || keys.peek().is_some()) && keys.all(|key| may(&KeyRange::key(key.clone())))
-    };
-    match need {
-        Need::Read(range) => reads(range),
-        Need::Write(range) => writes(range),
-        Need::Lease(id) => on_lease(*id, &writes),
-        Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads),
-        Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads(&KeyRange::key(key.clone()))),
-        Need::Grant => true,
-        Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => false,
-        Need::User(asked) => asked == name,
-        Need::Role(asked) => user.roles.iter().any(|role| **role == **asked),
     }
 }
 
 impl Request for Command {
-    fn is_compaction(&self) -> bool {
+    fn narrow_right(&self) -> Option<NarrowRight<'_>> {
         match self {
-            Self::Fenced { command, .. } => command.is_compaction(),
-            command => matches!(command, Self::Compact { .. }),
+            Self::Fenced { command, .. } => command.narrow_right(),
+            Self::Compact { .. } => Some(NarrowRight::Compact),
+            Self::Auth(AuthCommand::UserPassword { name, .. }) => Some(NarrowRight::OwnPassword(name)),
+            _ => None,
         }
     }
 
     fn needs(&self, need: &mut dyn FnMut(Need)) {
+        self.needs_except(&|_, _| false, need);
+    }
+
+    fn needs_except(&self, is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
         match self {
-            Self::Txn(txn) => txn.needs(need),
+            Self::Txn(txn) => txn.needs_except(is_waived, need),
             Self::Compact { .. }
             | Self::RaiseFeatureLevel { .. }
             | Self::SetQuota { .. }
@@ -240,7 +287,7 @@ impl Request for Command {
             // A refusal tells who holds.
             Self::Fenced { fences, command } => {
                 fences.iter().for_each(|fence| need(Need::Read(fence.of.claims())));
-                command.needs(need);
+                command.needs_except(is_waived, need);
             }
         }
     }
@@ -248,14 +295,24 @@ impl Request for Command {
 
 impl Request for Txn {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
+        self.needs_except(&|_, _| false, need);
+    }
+
+    fn needs_except(&self, is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
         for Compare { range, target, .. } in &self.compares {
             need(Need::Read(match target {
                 CompareTarget::Holder(fence) => fence.of.claims(),
                 _ => range.clone(),
             }));
         }
-        for op in self.success.iter().chain(&self.failure) {
-            op.needs(need);
+        for (ops, guards) in [(&self.success, &self.compares[..]), (&self.failure, &[])] {
+            for op in ops {
+                match op {
+                    Op::Txn(inner) => inner.needs_except(is_waived, need),
+                    _ if is_waived(op, guards) => {}
+                    _ => op.needs(need),
+                }
+            }
         }
     }
 }

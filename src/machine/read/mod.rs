@@ -3,6 +3,7 @@
 //! Invariants: an answer depends on logical state only, never on what has been trimmed; every range
 //! goes through `KeyRange::visible_parts`; only `Authorized` requests get here.
 
+mod accounts;
 pub(super) mod authority;
 mod changes;
 mod diff;
@@ -12,13 +13,17 @@ mod history;
 mod list;
 mod queue;
 mod range;
+mod rights;
 mod view;
 mod when;
 
+pub(crate) use accounts::{AccountChange, Coverage, Holdings, RoleCoverage};
+pub(crate) use authority::Demand;
 pub use authority::{Authorized, Request};
 pub(crate) use events::event;
 pub(crate) use queue::{QueueOrder, Queued};
 pub(crate) use range::{Live, live_in};
+pub use rights::NarrowRight;
 pub use view::{Credentials, KeyInfo, LeaseInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
 
 use crate::machine::state::index::{KeyRecord, Place};

@@ -4,13 +4,14 @@
 //! removed from the store, so hold it for one answer, not for a stream. Every read of keys is
 //! authorised here.
 
-use super::authority::{Authorized, Request, Tables, has};
+use super::authority::{Authorized, Request, Tables};
 use super::{Source, key_value, newest};
 use crate::machine::state::auth::{Key, User};
 use crate::machine::state::leases::Lease;
 use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{Published, Root};
 use crate::model::event::PrevRef;
+use crate::model::reserved::Author;
 use crate::model::{
     Access, AuthRefusal, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault, HistoryOp,
     HistoryPage, KeyId, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamespaceId,
@@ -59,7 +60,7 @@ impl Reader {
 pub struct View {
     pub(in crate::machine) root: Arc<Root>,
     /// The cluster's own state then, for the view of another namespace than the default one.
-    cluster: Option<(NamespaceId, Arc<Root>)>,
+    pub(in crate::machine) cluster: Option<(NamespaceId, Arc<Root>)>,
 }
 
 impl fmt::Debug for Reader {
@@ -149,6 +150,13 @@ pub struct Credentials {
     pub since: i64,
 }
 
+impl KeyInfo {
+    pub(super) fn new(id: KeyId, key: &Key) -> Self {
+        let Key { created_ms, ends_ms, used_ms, .. } = *key;
+        Self { id, name: key.name.to_string(), user: key.user.to_string(), created_ms, ends_ms, used_ms }
+    }
+}
+
 impl LeaseInfo {
     fn of(id: LeaseId, lease: Lease) -> Self {
         let Lease { ttl_ms, remaining_ms, generation, label, implicit } = lease;
@@ -161,7 +169,7 @@ impl View {
         Source { root: &self.root, pending: &[], newest: self.revision() }
     }
 
-    fn tables(&self) -> Tables<'_> {
+    pub(super) fn tables(&self) -> Tables<'_> {
         Tables::new(&self.root, self.cluster.as_ref().map(|(id, cluster)| (*id, &**cluster)))
     }
 
@@ -418,7 +426,7 @@ impl View {
     /// Who was granted it, if that was a user.
     #[must_use]
     pub fn lease_owner(&self, id: LeaseId) -> Option<&str> {
-        self.root.leases.owner(id).map(|owner| &**owner)
+        self.root.leases.owner(id).map(|owner| Author::parse(owner).name)
     }
 
     /// Leases with ids from `from` on.
@@ -468,15 +476,7 @@ impl View {
     /// As `allows`.
     pub fn keys(&self, caller: &Caller) -> Result<Vec<KeyInfo>, Rejection> {
         self.allows(caller, &Need::Administer)?;
-        let info = |(id, key): (KeyId, &Key)| KeyInfo {
-            id,
-            name: key.name.to_string(),
-            user: key.user.to_string(),
-            created_ms: key.created_ms,
-            ends_ms: key.ends_ms,
-            used_ms: key.used_ms,
-        };
-        Ok(self.root.auth.keys().map(info).collect())
+        Ok(self.root.auth.keys().map(|(id, key)| KeyInfo::new(id, key)).collect())
     }
 
     /// # Errors
@@ -497,7 +497,8 @@ impl View {
     #[must_use]
     pub fn credentials(&self, name: &str) -> Option<Credentials> {
         let User { password, since, .. } = self.root.auth.user(name)?;
-        Some(Credentials { password: password.clone(), since: *since })
+        // An empty hash stands for a password that was given empty.
+        Some(Credentials { password: password.clone().filter(|hash| !hash.as_str().is_empty()), since: *since })
     }
 
     /// A user's roles.
@@ -529,6 +530,7 @@ impl View {
                 Ok(Some(vec![Permission { range: KeyRange::all(), access: Access::Read }]))
             }
             (None, Some(ReadyRole::Backup | ReadyRole::Operator)) => Ok(Some(Vec::new())),
+            (None, None) if self.root.auth.is_ready_on_call(name, self.feature_level()) => Ok(Some(Vec::new())),
             (None, None) => Err(AuthRefusal::RoleNotFound(name.to_owned()).into()),
         }
     }
@@ -543,18 +545,7 @@ impl View {
     /// Which of somebody's roles gives a right by itself.
     #[must_use]
     pub fn role_that_allows(&self, caller: &Caller, need: &Need) -> Option<String> {
-        let (name, user) = match caller {
-            Caller::Anonymous | Caller::System => return None,
-            // No other of the cluster's users may do anything here.
-            Caller::User { .. } | Caller::External { .. } if self.cluster.is_some() => return Some(ROOT.to_owned()),
-            Caller::User { name, .. } | Caller::Tenant { name, .. } => (name, self.root.auth.user(name)?.clone()),
-            Caller::External { name, roles } => (name, User::external(roles)),
-        };
-        let allows = |role: &&Arc<str>| {
-            let alone = User { password: None, roles: vec![Arc::clone(role)], since: user.since };
-            alone.is_root() || has(&self.root, (name, &alone), need)
-        };
-        user.roles.iter().find(allows).map(|role| role.to_string())
+        self.find_allowing_role(caller, need)
     }
 
     /// One that is always there, unless somebody had made one of its name before.

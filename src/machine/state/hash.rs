@@ -53,6 +53,7 @@ pub(in crate::machine) enum Kind {
     Namespace,
     Limits,
     Stopped,
+    Login,
 }
 
 /// The bytes of one part. What is in a table is hashed beside it.
@@ -83,6 +84,7 @@ impl Part {
             Kind::Namespace => 13,
             Kind::Limits => 14,
             Kind::Stopped => 15,
+            Kind::Login => 16,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

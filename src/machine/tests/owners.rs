@@ -3,7 +3,8 @@
 
 use super::auth::{add_user, by, change, denied, grant, ops, peopled, permit, user, view};
 use super::support::{Rig, delete, put, put_with};
-use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
+use crate::model::rule::{Action, Target};
 use crate::model::{
     Access, AuthCommand, Caller, Command, DeleteReason, HistoryItem, HistoryOp, KeyRange, LeaseChoice, LeaseId,
     LeaseLabel, Need, Op, Rejection, Stamp, limits,
@@ -206,4 +207,27 @@ fn what_the_quota_had_no_room_for_counts_as_full_until_it_would_fit() {
     rig.now_ms += limits::QUOTA_REFUSAL_KEPT_MS;
     rig.delete(KeyRange::key("c"));
     assert!(!is_full(&rig), "one that never fits does not count for ever");
+}
+
+#[test]
+fn the_rules_of_level_4_wait_for_that_level() {
+    for is_level_4 in [false, true] {
+        let mut rig = raised(two());
+        if is_level_4 {
+            by(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
+        }
+        let eve = user("eve");
+        by(&mut rig, &eve, granted(1)).unwrap();
+        let permission = Action::Take.to_permissions(&Target::Keys(KeyRange::prefix("q/"))).remove(0);
+        change(&mut rig, AuthCommand::RoleGrant { role: "eve".into(), permission }).unwrap();
+        assert_eq!(view(&rig).allows(&eve, &KeyRange::prefix("q/")).is_ok(), is_level_4);
+        assert_eq!(change(&mut rig, grant("eve", "on-call")).is_ok(), is_level_4);
+        assert_eq!(change(&mut rig, AuthCommand::record_login("eve".into())).is_ok(), is_level_4);
+        let guard = AuthCommand::expect_revision(view(&rig).auth().1);
+        assert_eq!(change(&mut rig, guard.clone()).is_ok(), is_level_4);
+        change(&mut rig, AuthCommand::UserDelete { name: "eve".into() }).unwrap();
+        assert!(change(&mut rig, guard).is_err());
+        change(&mut rig, add_user("eve")).unwrap();
+        assert_eq!(view(&rig).allows(&user("eve"), &Need::Lease(1)).is_err(), is_level_4);
+    }
 }

@@ -180,6 +180,13 @@ pub const KEYS: &[KeyDef] = &[
         "What etcd's clients get for a password: random tokens, or etcd's JWTs",
     ),
     key("auth-token-ttl", "DURATION", "5m", "How long a token counts after its last use"),
+    key("password-min-length", "COUNT", "0", "Refuse new passwords with fewer characters"),
+    key(
+        "password-retry-delay",
+        "DURATION",
+        "0s",
+        "After a wrong password, how long the next attempt for that user from that address waits",
+    ),
     key("oidc-issuer", "URL", "", "An identity provider (OpenID Connect) whose people and programs may come in"),
     key(
         "oidc-client-id",

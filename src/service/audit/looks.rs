@@ -206,7 +206,7 @@ impl Counts {
                 self.text.extend_from_slice(cut(in_common(range), KEY_BYTES_MAX));
                 self.text.len()
             }
-            On::Lease(_) | On::User(_) | On::Role(_) | On::Member(_) | On::Namespace(_) => return,
+            _ => return,
         };
         let slashes = (begins..below).filter(|at| self.text[*at] == b'/').take(LEVELS_MAX);
         for at in slashes {

@@ -7,6 +7,7 @@
 //!
 //! Whoever looks at what is going on (`looks`) hears of the same requests in the same place, with or without a log.
 
+mod accounts;
 mod heaviest;
 mod latency;
 mod looks;

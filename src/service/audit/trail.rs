@@ -1,10 +1,13 @@
 //! What a request does, noted where it does it.
 
+use super::accounts::describe_change;
 use super::looks::{self, Round};
-use super::{AuditedReads, Log};
+use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
+use crate::machine::AccountChange;
+use crate::model::rule::Target;
 use crate::model::{
-    AuthCommand, Caller, Command, Failure, KeyRange, LeaseId, Op, Rejection, Reply, Revision, Txn, Why,
+    AuthCommand, Caller, Command, Failure, KeyId, KeyRange, LeaseId, Need, Op, Rejection, Reply, Revision, Txn, Why,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,6 +20,7 @@ use std::time::Duration;
 
 /// A line names things of at most so many bytes together, and counts the rest.
 const NAMED_BYTES_MAX: usize = 64 << 10;
+const ACCOUNT_CHANGES_MAX: usize = 256;
 
 /// How somebody came in.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -92,6 +96,13 @@ pub(super) enum On {
     Lease(LeaseId),
     User(String),
     Role(String),
+    /// A role that is taken from a user.
+    RevokedRole(String),
+    Token(String),
+    Claims {
+        kind: &'static str,
+        name: String,
+    },
     Member(String),
     Namespace(String),
 }
@@ -101,11 +112,30 @@ impl On {
         range.single_key().map_or_else(|| Self::Keys(range.clone()), |key| Self::Key(key.clone()))
     }
 
+    fn from_need(need: &Need) -> Option<Self> {
+        match need {
+            Need::Read(range) | Need::Write(range) => Some(match Target::from_range(range) {
+                Target::Keys(_) => Self::keys(range),
+                Target::Claims { kind, pattern } => Self::Claims { kind: kind.singular(), name: pattern },
+            }),
+            Need::Lease(id) | Need::LeaseKeys(id) | Need::Session(id) => Some(Self::Lease(*id)),
+            Need::User(name) => Some(Self::User(name.clone())),
+            Need::Role(name) => Some(Self::Role(name.clone())),
+            Need::Grant | Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => None,
+        }
+    }
+
     fn bytes(&self) -> usize {
         match self {
             Self::Key(key) => key.len(),
             Self::Keys(range) => range.start.len() + range.end.as_ref().map_or(0, |end| end.len()),
-            Self::User(name) | Self::Role(name) | Self::Member(name) | Self::Namespace(name) => name.len(),
+            Self::User(name)
+            | Self::Role(name)
+            | Self::RevokedRole(name)
+            | Self::Token(name)
+            | Self::Claims { name, .. }
+            | Self::Member(name)
+            | Self::Namespace(name) => name.len(),
             Self::Lease(_) => size_of::<LeaseId>(),
         }
     }
@@ -141,6 +171,12 @@ impl Serialize for On {
             Self::Lease(id) => members.serialize_entry("lease", &format!("{id:016x}"))?,
             Self::User(name) => members.serialize_entry("user", name)?,
             Self::Role(name) => members.serialize_entry("role", name)?,
+            Self::RevokedRole(name) => {
+                members.serialize_entry("role", name)?;
+                members.serialize_entry("revoked", &true)?;
+            }
+            Self::Token(name) => members.serialize_entry("token", name)?,
+            Self::Claims { kind, name } => members.serialize_entry(kind, name)?,
             Self::Member(name) => members.serialize_entry("member", name)?,
             Self::Namespace(name) => members.serialize_entry("namespace", name)?,
         }
@@ -170,6 +206,12 @@ pub struct Trail {
 struct Notes {
     by: Came,
     user: Option<String>,
+    /// The namespace that has the user's account.
+    user_namespace: Option<String>,
+    token_id: Option<KeyId>,
+    token_name: Option<String>,
+    /// The operation's name that both APIs share.
+    action: Option<&'static str>,
     /// Other than the default one.
     namespace: Option<Arc<str>>,
     on: Vec<On>,
@@ -179,7 +221,10 @@ struct Notes {
     more: u64,
     /// It was proposed, whatever became of it.
     changes: bool,
-    is_refused: bool,
+    refusal: Option<Failure>,
+    account_changes: Vec<AccountChange>,
+    /// Users or roles were changed by somebody else at the same moment.
+    has_raced: bool,
     /// Nothing was changed, nor meant to be.
     is_trial: bool,
     revision: Option<Revision>,
@@ -197,13 +242,12 @@ impl Trail {
     /// For one of several things that are asked for on a stream, each of which has its line.
     #[must_use]
     pub fn part(&self) -> Self {
-        let Notes { by, user, namespace, .. } = self.notes.lock().clone();
         Self {
             log: self.log.clone(),
             rounds: self.rounds.clone(),
             came: now(&self.rounds),
             request_id: self.request_id.clone(),
-            notes: Mutex::new(Notes { by, user, namespace, ..Notes::default() }),
+            notes: Mutex::new(self.notes.lock().copy_caller()),
             ..*self
         }
     }
@@ -234,9 +278,44 @@ impl Trail {
 
     /// Notes it if that was for want of a right, or of somebody known.
     pub fn failed(&self, failure: &Failure) {
-        if matches!(failure, Failure::Rejected(Rejection::Auth(_) | Rejection::PermissionDenied(_))) {
-            self.notes.lock().is_refused = true;
+        if failure.is_access_denied() {
+            self.notes.lock().refusal = Some(failure.clone());
         }
+    }
+
+    pub(crate) fn note_user_namespace(&self, name: &str) {
+        self.notes.lock().user_namespace = Some(name.to_owned());
+    }
+
+    pub(crate) fn note_token(&self, id: KeyId, name: Option<String>) {
+        let mut notes = self.notes.lock();
+        (notes.token_id, notes.token_name) = (Some(id), name);
+    }
+
+    pub(crate) fn note_action(&self, name: &'static str) {
+        self.notes.lock().action = Some(name);
+    }
+
+    /// Notes what a request is about, unless something is noted already. `kind` is a plural, such as `users`.
+    pub(crate) fn note_target(&self, kind: &str, name: &str) {
+        let make = match kind {
+            "users" => On::User,
+            "roles" => On::Role,
+            "tokens" => On::Token,
+            "members" => On::Member,
+            "namespaces" => On::Namespace,
+            _ => return,
+        };
+        let mut notes = self.notes.lock();
+        if notes.on.is_empty() {
+            notes.add(make(name.to_owned()));
+        }
+    }
+
+    pub(in super::super) fn note_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
+        let mut notes = self.notes.lock();
+        notes.has_raced |= !is_exact;
+        notes.account_changes.extend(changes);
     }
 
     pub(in super::super) fn read(&self, range: &KeyRange) {
@@ -274,13 +353,7 @@ impl Trail {
     /// A command that was sent to the log, and the answer, if there was one.
     pub(in super::super) fn proposed(&self, command: &Command, reply: Option<(&Reply, Revision)>) {
         let mut notes = self.notes.lock();
-        let mut later = notes.has_ended.then(|| Notes {
-            by: notes.by,
-            user: notes.user.clone(),
-            namespace: notes.namespace.clone(),
-            has_ended: true,
-            ..Notes::default()
-        });
+        let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
         let noted = later.as_mut().unwrap_or(&mut notes);
         noted.revision = reply.map(|(_, revision)| revision).or(noted.revision);
         let succeeded = match reply {
@@ -341,7 +414,7 @@ impl Trail {
 
     fn write(&self, notes: &Notes, ending: Ending, status: &str) {
         let Some(log) = &self.log else { return };
-        let ending = if notes.is_refused { Ending::Refused } else { ending };
+        let ending = if notes.refusal.is_some() { Ending::Refused } else { ending };
         let is_read = self.is_told_read(&log.options.reads, notes);
         let is_told = notes.changes || self.administers || ending == Ending::Refused || is_read;
         if !is_told {
@@ -378,7 +451,37 @@ impl Trail {
                 line.text(name, text);
             }
         }
+        self.write_access(&mut line, notes);
         log.push(&line);
+    }
+
+    /// Adds who exactly the caller was, why it was refused, and how it changed accounts.
+    fn write_access(&self, line: &mut Line, notes: &Notes) {
+        let token_id = notes.token_id.map(|id| format!("{id:016x}"));
+        for (name, text) in
+            [("user_namespace", &notes.user_namespace), ("token_id", &token_id), ("token_name", &notes.token_name)]
+        {
+            text.iter().for_each(|text| line.text(name, text));
+        }
+        if let Some(failure) = &notes.refusal {
+            let missing = if let Failure::Rejected(Rejection::PermissionDenied(need)) = failure {
+                On::from_need(need)
+            } else {
+                None
+            };
+            let (action, target) = (notes.action.unwrap_or(self.operation), missing.as_ref().or(notes.on.first()));
+            line.member(
+                "refusal",
+                &serde_json::json!({"action": action, "target": target, "reason": failure.to_string()}),
+            );
+        }
+        if !notes.account_changes.is_empty() {
+            let changes: Vec<_> = notes.account_changes.iter().take(ACCOUNT_CHANGES_MAX).map(describe_change).collect();
+            line.member("changes", &changes);
+            if notes.has_raced || changes.len() < notes.account_changes.len() {
+                line.member("changes_inexact", &true);
+            }
+        }
     }
 
     fn is_told_read(&self, reads: &AuditedReads, notes: &Notes) -> bool {
@@ -405,6 +508,12 @@ impl Drop for Trail {
 }
 
 impl Notes {
+    /// Fresh notes about the same caller.
+    fn copy_caller(&self) -> Self {
+        let Self { by, user, user_namespace, token_id, token_name, action, namespace, .. } = self.clone();
+        Self { by, user, user_namespace, token_id, token_name, action, namespace, ..Self::default() }
+    }
+
     fn add(&mut self, on: On) {
         // A write that answers what was there reads and writes the same.
         if self.on.last() == Some(&on) {
@@ -457,12 +566,14 @@ impl Notes {
 
     fn auth(&mut self, command: &AuthCommand) {
         match command {
+            guard if guard.is_revision_guard() => {}
             AuthCommand::UserAdd { name, .. }
             | AuthCommand::UserDelete { name }
             | AuthCommand::UserPassword { name, .. } => self.add(On::User(name.clone())),
             AuthCommand::UserGrant { user, role } | AuthCommand::UserRevoke { user, role } => {
                 self.add(On::User(user.clone()));
-                self.add(On::Role(role.clone()));
+                let is_revoked = matches!(command, AuthCommand::UserRevoke { .. });
+                self.add(if is_revoked { On::RevokedRole(role.clone()) } else { On::Role(role.clone()) });
             }
             AuthCommand::RoleAdd { name } | AuthCommand::RoleDelete { name } => self.add(On::Role(name.clone())),
             AuthCommand::RoleGrant { role, .. } | AuthCommand::RoleRevoke { role, .. } => {

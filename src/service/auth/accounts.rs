@@ -1,16 +1,20 @@
-//! Users, roles and named tokens, each as a whole: what REST and the command line manage.
+//! Users and named tokens, each as a whole: what REST and the command line manage.
 //!
 //! Invariants: a change is one proposal, so that nothing is half changed; what was changed by somebody else meanwhile is
-//! looked at again; nothing that can fail comes after a change, as its failure would say that nothing was changed.
+//! looked at again; a failure after a change never says that nothing was changed.
 
+use super::password::Attempt;
 use super::{Password, Token, refused};
-use crate::machine::{KeyInfo, UserInfo, View};
+use crate::machine::{FEATURE_LEVEL_0_3, Holdings, KeyInfo, UserInfo};
 use crate::model::{AuthCommand, AuthRefusal, Caller, Failure, KeyId, Need, Permission, ROOT, ReadyRole, Rejection};
-use crate::service::{Answer, Context, ReadOptions, Service, millis};
+use crate::service::{Answer, Context, ReadOptions, Service, millis, unknown_since};
+use futures_util::future::join_all;
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// How often what is there is looked at again.
 const ATTEMPTS: usize = 4;
+const REVOCATIONS_AT_ONCE: usize = 64;
 
 /// A role as an administrator sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,9 +76,9 @@ impl Service {
         password: Option<Password>,
         roles: Vec<String>,
     ) -> Result<Answer<UserInfo>, Failure> {
-        let has_password = password.is_some();
+        let has_password = password.as_ref().is_some_and(|password| !password.text().is_empty());
         let password = match password {
-            Some(password) => Some(self.hashed(context, password).await?),
+            Some(password) => Some(self.hashed(context, &name, password).await?),
             None => None,
         };
         let mut changes = vec![AuthCommand::UserAdd { name: name.clone(), password }];
@@ -92,7 +96,7 @@ impl Service {
         roles: Option<Vec<String>>,
     ) -> Result<Answer<UserInfo>, Failure> {
         let password = match password {
-            Some(password) => Some(self.hashed(context, password).await?),
+            Some(password) => Some(self.hashed(context, name, password).await?),
             None => None,
         };
         for _ in 0..ATTEMPTS {
@@ -111,7 +115,7 @@ impl Service {
                 }
                 None => {}
             }
-            let has_password = user.has_password || password.is_some();
+            let has_password = password.as_ref().map_or(user.has_password, |hash| !hash.as_str().is_empty());
             let wanted = roles.as_ref().unwrap_or(&user.roles);
             let user = || name.to_owned();
             let gone = had.iter().filter(|role| !wanted.contains(role));
@@ -129,65 +133,66 @@ impl Service {
         refused(AuthRefusal::OldRevision)
     }
 
-    pub async fn role_infos(&self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        let mut names = view.roles(&context.caller)?;
-        let ready = ReadyRole::ALL.iter().map(|role| role.name());
-        names.extend(ready.filter(|name| view.ready_role(name).is_some()).map(str::to_owned));
-        if !names.iter().any(|name| name == ROOT) {
-            names.push(ROOT.to_owned());
+    /// Whether the caller is this user of this namespace.
+    pub(crate) fn is_own_account(&self, caller: &Caller, user: &str) -> bool {
+        match caller {
+            Caller::User { name, .. } => name == user && self.space.is_none(),
+            Caller::Tenant { name, .. } => name == user,
+            _ => false,
         }
-        names.sort();
-        let infos = names.into_iter().map(|name| role_info(&view, &context.caller, name)).collect::<Result<_, _>>()?;
-        Ok(self.answer(header, infos, false))
     }
 
-    pub async fn role_info(&self, context: &Context, name: &str) -> Result<Answer<RoleInfo>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        Ok(self.answer(header, role_info(&view, &context.caller, name.to_owned())?, false))
+    /// Changes the caller's password. It takes the current one, so that a leaked token cannot take over the account.
+    pub(crate) async fn change_own_password(
+        &self,
+        context: &Context,
+        from: Option<IpAddr>,
+        current: &str,
+        new: Password,
+    ) -> Result<Answer<UserInfo>, Failure> {
+        let name = context.caller.name().ok_or(AuthRefusal::NobodyGiven)?;
+        context.note_user(name);
+        self.ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        let user = self.user_info(context, name).await?.body;
+        let attempt = Attempt { namespace: self.namespace_id(), user: name, password: current, from };
+        match self.pace_attempt(name, from, Box::pin(self.by_password(attempt))).await {
+            // A 401 would tell clients that their log-in has ended.
+            Err(failure) if failure.is_access_denied() => {
+                context.trail.iter().for_each(|trail| trail.failed(&failure));
+                let problem = "this is not your current password: try again, or ask root for a new one".to_owned();
+                return Err(Rejection::Invalid { field: "current_password".to_owned(), problem }.into());
+            }
+            checked => drop(checked?),
+        }
+        let change = AuthCommand::UserPassword { name: name.to_owned(), password: self.hash_new_password(new).await? };
+        Ok(self.answer(self.change_auth(context, change).await?.header, user, false))
     }
 
-    /// A new role, or with `replaces` what an old one permits, in order; and whether it is new.
-    pub async fn role_put(
+    /// Removes a user, and returns what the user held. `ends_leases` also works for a user who was removed before.
+    pub(crate) async fn remove_user(
         &self,
         context: &Context,
         name: &str,
-        permissions: Vec<Permission>,
-        replaces: bool,
-    ) -> Result<Answer<(RoleInfo, bool)>, Failure> {
-        for _ in 0..ATTEMPTS {
-            let (_, view) = self.view(context, ReadOptions::default()).await?;
-            let had = match role_info(&view, &context.caller, name.to_owned()) {
-                Ok(RoleInfo { ready: Some(_), .. } | RoleInfo { permissions: None, .. }) => {
-                    return refused(AuthRefusal::ReadyRole(name.to_owned()));
-                }
-                Ok(_) if !replaces => return refused(AuthRefusal::RoleExists(name.to_owned())),
-                Ok(role) => role.permissions,
-                Err(Rejection::Auth(AuthRefusal::RoleNotFound(_))) => None,
-                Err(rejection) => return Err(rejection.into()),
-            };
-            drop(view);
-            let is_new = had.is_none();
-            let role = || name.to_owned();
-            let mut changes: Vec<AuthCommand> =
-                is_new.then(|| AuthCommand::RoleAdd { name: role() }).into_iter().collect();
-            let had = had.unwrap_or_default();
-            let gone = had.iter().filter(|old| !permissions.iter().any(|new| new.range == old.range));
-            changes.extend(gone.map(|old| AuthCommand::RoleRevoke { role: role(), range: old.range.clone() }));
-            let new = permissions.iter().filter(|new| !had.contains(new));
-            changes.extend(new.map(|new| AuthCommand::RoleGrant { role: role(), permission: new.clone() }));
-            match self.change_together(context, changes).await {
-                // Somebody else has changed it, too.
-                Err(Failure::Rejected(Rejection::Auth(
-                    AuthRefusal::PermissionNotGranted | AuthRefusal::RoleNotFound(_) | AuthRefusal::RoleExists(_),
-                ))) => {}
-                changed => {
-                    let info = RoleInfo { name: role(), permissions: Some(permissions), ready: None };
-                    return changed.map(|answer| self.answer(answer.header, (info, is_new), false));
+        ends_leases: bool,
+    ) -> Result<Answer<Holdings>, Failure> {
+        let before = self.list_holdings(context, name).await?;
+        match self.user_delete(context, name.to_owned()).await {
+            Err(Failure::Rejected(Rejection::Auth(AuthRefusal::UserNotFound(_))))
+                if ends_leases && !before.leases.is_empty() => {}
+            Ok(answer) if !ends_leases => return Ok(self.answer(answer.header, before, false)),
+            deleted => drop(deleted?),
+        }
+        // The user may have been granted more leases meanwhile, and may be the caller.
+        let context = Context { caller: Caller::System, fences: Vec::new(), ..context.clone() };
+        let after = self.list_holdings(&context, name).await.map_err(unknown_since)?;
+        for leases in after.leases.chunks(REVOCATIONS_AT_ONCE) {
+            for revoked in join_all(leases.iter().map(|id| self.lease_revoke(&context, *id, None))).await {
+                if !matches!(revoked, Err(Failure::Rejected(Rejection::LeaseNotFound(_)))) {
+                    revoked.map_err(unknown_since)?;
                 }
             }
         }
-        refused(AuthRefusal::OldRevision)
+        Ok(self.answer(self.header(), Holdings { tokens: before.tokens, ..after }, false))
     }
 
     pub async fn keys(&self, context: &Context) -> Result<Answer<Vec<KeyInfo>>, Failure> {
@@ -230,26 +235,11 @@ impl Service {
         self.change_auth(context, AuthCommand::KeyDelete { id }).await
     }
 
-    /// Whether a user, or who asks, has all of these rights.
-    ///
-    /// # Errors
-    /// Only an administrator asks about others; `UserNotFound`.
-    pub async fn can(&self, context: &Context, user: Option<&str>, needs: &[Need]) -> Result<Answer<Verdict>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        let caller = match user {
-            None => context.caller.clone(),
-            Some(name) => {
-                view.user(&context.caller, name)?;
-                view.caller(name.to_owned(), i64::MAX)
-            }
-        };
-        let verdicts = needs.iter().map(|need| verdict(&view, &caller, need)).collect::<Result<Vec<_>, _>>()?;
-        let verdict = verdicts.iter().find(|verdict| !verdict.allowed).or_else(|| verdicts.first()).cloned();
-        let nothing = Verdict { allowed: true, because: "nothing is asked for".to_owned() };
-        Ok(self.answer(header, verdict.unwrap_or(nothing), false))
-    }
-
-    async fn change_together(&self, context: &Context, changes: Vec<AuthCommand>) -> Result<Answer<i64>, Failure> {
+    pub(super) async fn change_together(
+        &self,
+        context: &Context,
+        changes: Vec<AuthCommand>,
+    ) -> Result<Answer<i64>, Failure> {
         self.newest().allows(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
             return Ok(self.answer(self.header(), self.newest().auth().1, false));
@@ -264,31 +254,4 @@ fn in_order(mut roles: Vec<String>) -> Vec<String> {
     roles.sort();
     roles.dedup();
     roles
-}
-
-fn role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo, Rejection> {
-    if name == ROOT {
-        view.allows(caller, &Need::Role(name.clone()))?;
-        return Ok(RoleInfo { name, permissions: None, ready: None });
-    }
-    Ok(RoleInfo { permissions: view.role(caller, &name)?, ready: view.ready_role(&name), name })
-}
-
-fn verdict(view: &View, caller: &Caller, need: &Need) -> Result<Verdict, Rejection> {
-    let allowed = match view.allows(caller, need) {
-        Ok(()) => true,
-        Err(Rejection::PermissionDenied(_)) => false,
-        Err(rejection) => return Err(rejection),
-    };
-    let because = match caller {
-        _ if !allowed => format!("it takes {need}"),
-        Caller::User { .. } | Caller::External { .. } | Caller::Tenant { .. } if view.auth().0 => {
-            match view.role_that_allows(caller, need) {
-                Some(role) => format!("by the role {role}"),
-                None => "by its roles together".to_owned(),
-            }
-        }
-        _ => "authentication is off".to_owned(),
-    };
-    Ok(Verdict { allowed, because })
 }

@@ -5,9 +5,12 @@
 //! be in all.
 
 use super::password::Attempt;
+use super::tokens::hash_of;
 use super::{AUTHENTICATE, Shown, Signed, jwt, refused};
 use crate::machine::{Credentials, OWNERS_FEATURE_LEVEL};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
+use crate::service::audit::Trail;
 use crate::service::{Context, Service};
 use jwt::{Bearer, OfNamespace};
 use std::net::IpAddr;
@@ -62,13 +65,15 @@ impl Service {
         shown: Shown<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Self), Failure> {
-        self.try_enter(named, shown, from).await.map_err(|refusal| refusal.to_failure())
+        self.try_enter(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
     }
 
-    /// Like `enter`, but tells a namespace's request limit from other overload.
+    /// Like `enter`, but tells a namespace's request limit from other overload. If no namespace is named and
+    /// the cluster does not know the user, `home` is tried.
     pub(crate) async fn try_enter(
         &self,
         named: Option<&str>,
+        home: Option<&str>,
         shown: Shown<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Self), EntryRefusal> {
@@ -82,7 +87,11 @@ impl Service {
         let Some(name) = named else {
             let service = own.unwrap_or_else(|| self.in_default());
             service.take_request()?;
-            return Ok((service.caller(shown, from).await?, service));
+            let home = home.and_then(|name| self.numbered(self.in_default().newest().namespace(name)?).ok());
+            let bearer = service.identify_caller(shown, from, home.as_ref()).await?;
+            let is_at_home = |home: &Self| matches!(bearer.caller, Caller::Tenant { namespace, .. } if namespace == home.namespace_id());
+            let service = home.filter(is_at_home).unwrap_or(service);
+            return Ok((bearer, service));
         };
         let Some(service) = self.find(name, &Context::system(AUTHENTICATE)).await? else {
             let bearer = own.unwrap_or_else(|| self.in_default()).caller(shown, from).await?;
@@ -123,27 +132,67 @@ impl Service {
     /// # Errors
     /// `InvalidToken` or `Failed`: what was shown does not count.
     async fn caller(&self, shown: Shown<'_>, from: Option<IpAddr>) -> Result<Bearer, Failure> {
-        let caller = match shown {
-            Shown::Nothing => Caller::Anonymous,
+        self.identify_caller(shown, from, None).await
+    }
+
+    async fn identify_caller(
+        &self,
+        shown: Shown<'_>,
+        from: Option<IpAddr>,
+        home: Option<&Self>,
+    ) -> Result<Bearer, Failure> {
+        let unlimited = |caller| Bearer { caller, ends_ms: None };
+        let bearer = match shown {
+            Shown::Nothing => unlimited(Caller::Anonymous),
             // Clients show theirs whether there are users or not: nobody asks the leader about that.
-            Shown::Certificate(_) if !self.is_auth_enabled() => Caller::Anonymous,
-            Shown::Certificate(name) => self.by_certificate(name).await?,
-            Shown::Token(_) | Shown::Password { .. } if !self.may_be_enabled().await => Caller::Anonymous,
-            Shown::Token(token) if jwt::is_signed(token) => return self.by_signed(token).await,
+            Shown::Certificate(_) if !self.is_auth_enabled() => unlimited(Caller::Anonymous),
+            Shown::Certificate(name) => {
+                let home = home.filter(|_| self.newest().credentials(name).is_none());
+                unlimited(home.unwrap_or(self).by_certificate(name).await?)
+            }
+            Shown::Token(_) | Shown::Password { .. } if !self.may_be_enabled().await => unlimited(Caller::Anonymous),
+            Shown::Token(token) if jwt::is_signed(token) => self.by_signed(token).await?,
             Shown::Token(token) if namespace_of(token).is_some() => self.by_token(token).await?,
             Shown::Token(token) => self.in_default().by_token(token).await?,
             Shown::Password { user, password } => {
                 let attempt = Attempt { namespace: self.namespace_id(), user, password, from };
-                match self.by_password(attempt).await {
-                    Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))) if self.is_below_a_root() => {
-                        let cluster = self.in_default();
-                        cluster.by_password(Attempt { namespace: cluster.namespace_id(), ..attempt }).await?
+                let fallback = if self.is_below_a_root() { Some(self.in_default()) } else { home.cloned() };
+                let checked = async {
+                    match (self.by_password(attempt).await, fallback) {
+                        (Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))), Some(other)) => {
+                            other.by_password(Attempt { namespace: other.namespace_id(), ..attempt }).await
+                        }
+                        (found, _) => found,
                     }
-                    found => found?,
-                }
+                };
+                unlimited(self.pace_attempt(user, from, Box::pin(checked)).await?)
             }
         };
-        Ok(Bearer { caller, ends_ms: None })
+        self.note_login(&bearer.caller);
+        Ok(bearer)
+    }
+
+    /// The service of the namespace that has the caller's account.
+    pub(crate) fn find_home(&self, caller: &Caller) -> Self {
+        match caller {
+            Caller::Tenant { namespace, .. } if *namespace == self.namespace_id() => self.clone(),
+            Caller::Tenant { namespace, .. } => self.numbered(*namespace).unwrap_or_else(|_| self.clone()),
+            _ => self.in_default(),
+        }
+    }
+
+    /// Tells the audit log who a caller is, and which token it showed.
+    pub(crate) fn audit_caller(&self, trail: &Trail, caller: &Caller, shown: Shown<'_>) {
+        trail.identified(caller);
+        if caller.name().is_none() {
+            return;
+        }
+        let home = self.find_home(caller);
+        trail.note_user_namespace(home.namespace().map_or(DEFAULT_NAME, |name| name));
+        if let Shown::Token(token) = shown {
+            let hash = hash_of(token);
+            trail.note_token(hash.id(), home.newest().find_named_token(&hash).map(|token| token.name));
+        }
     }
 
     /// Whether the cluster's root may be meant where a namespace has no such user.
@@ -201,7 +250,7 @@ impl Service {
         Ok(of.newest().caller(name.to_owned(), auth_revision))
     }
 
-    async fn by_password(&self, attempt: Attempt<'_>) -> Result<Caller, Failure> {
+    pub(super) async fn by_password(&self, attempt: Attempt<'_>) -> Result<Caller, Failure> {
         let caller = |since| self.newest().caller(attempt.user.to_owned(), since);
         let here = self.newest().credentials(attempt.user);
         if let Some(since) = self.matches(here.as_ref(), attempt).await? {

@@ -16,7 +16,7 @@ const GATHER: Duration = Duration::from_millis(10);
 
 /// Runs until stopped.
 pub async fn run(service: Service) {
-    tokio::join!(tell(&service), renew(&service), expire(&service));
+    tokio::join!(tell(&service), renew(&service), expire(&service), record_logins(&service));
 }
 
 /// Compares while batches are applied, so that streams need look only when something has changed.
@@ -88,6 +88,22 @@ async fn expire(service: &Service) {
                 propose(&of, AuthCommand::TokensExpire).await;
             }
         }
+    }
+}
+
+/// If a proposal fails, the user's next request asks for it again.
+async fn record_logins(service: &Service) {
+    loop {
+        tokio::time::sleep(LOOK).await;
+        let logins = std::mem::take(&mut *service.inner.auth.tokens.logins.lock());
+        let record = async |(namespace, user): (NamespaceId, String)| {
+            if let Ok(home) = service.numbered(namespace)
+                && home.is_login_due(&user)
+            {
+                propose(&home, AuthCommand::record_login(user)).await;
+            }
+        };
+        futures_util::future::join_all(logins.into_iter().map(record)).await;
     }
 }
 

@@ -9,18 +9,25 @@ mod accounts;
 mod callers;
 pub mod jwt;
 mod keeper;
+mod names;
 mod password;
 mod places;
+mod policy;
+mod review;
+mod roles;
 mod tokens;
 
 pub use accounts::{KeyHolder, RoleInfo, Verdict};
 pub(crate) use callers::EntryRefusal;
 pub use keeper::run;
 pub use password::Password;
+pub(crate) use policy::PasswordPolicy;
+pub(crate) use review::Grant;
+pub(crate) use roles::RoleEdit;
 pub use tokens::Token;
 
 use super::{Answer, Context, Parts, ReadOptions, Service};
-use crate::machine::{AUTH_FEATURE_LEVEL, Credentials};
+use crate::machine::{AUTH_FEATURE_LEVEL, Credentials, Demand, FEATURE_LEVEL_0_3, Request};
 use crate::model::{
     AuthCommand, AuthRefusal, Caller, Command, Failure, KeyRange, Need, PasswordHash, Permission, ROOT, Rejection,
     Reply, Why,
@@ -28,7 +35,8 @@ use crate::model::{
 use jwt::{OwnTokens, Provider};
 use parking_lot::Mutex;
 use password::Passwords;
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokens::Tokens;
 use tokio::sync::watch;
@@ -105,6 +113,8 @@ pub struct Signed {
 pub(super) struct Auth {
     signed: Signed,
     passwords: Passwords,
+    policy: OnceLock<PasswordPolicy>,
+    planning: tokio::sync::Mutex<()>,
     tokens: Tokens,
     /// Of the state applied here; streams look at their rights again when it changes.
     changes: watch::Sender<Rights>,
@@ -117,7 +127,15 @@ impl Auth {
         let passwords = Passwords::new(parts.tasks.clone(), parts.clock.clone(), parts.entropy.clone());
         let changes = watch::channel((AuthStatus { enabled: false, auth_revision: 0 }, 0)).0;
         let tokens = Tokens::new(token_ttl, parts.clock.monotonic());
-        Self { signed, passwords, tokens, changes, confirmed: Mutex::default() }
+        Self {
+            signed,
+            passwords,
+            policy: OnceLock::new(),
+            planning: tokio::sync::Mutex::default(),
+            tokens,
+            changes,
+            confirmed: Mutex::default(),
+        }
     }
 }
 
@@ -137,6 +155,23 @@ impl Service {
     #[must_use]
     pub fn identity_provider(&self) -> Option<&Arc<Provider>> {
         self.inner.auth.signed.provider.as_ref()
+    }
+
+    /// Call this once, before any request.
+    pub(crate) fn set_password_policy(&self, policy: PasswordPolicy) {
+        self.inner.auth.policy.get_or_init(|| policy);
+    }
+
+    async fn pace_attempt<T>(
+        &self,
+        user: &str,
+        from: Option<IpAddr>,
+        attempt: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        match self.inner.auth.policy.get() {
+            Some(policy) => policy.pace_attempt(user, from, attempt).await,
+            None => attempt.await,
+        }
     }
 
     fn auth_status_here(&self) -> AuthStatus {
@@ -180,6 +215,17 @@ impl Service {
     /// # Errors
     /// As `View::allows`.
     pub async fn admit_caller(&self, caller: &Caller, admits: Admits, timeout: Duration) -> Result<(), Failure> {
+        self.admit_for_duty(caller, admits, false, timeout).await
+    }
+
+    /// As `admit_caller`. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.
+    pub(crate) async fn admit_for_duty(
+        &self,
+        caller: &Caller,
+        admits: Admits,
+        is_on_call_duty: bool,
+        timeout: Duration,
+    ) -> Result<(), Failure> {
         let need = match admits {
             Admits::Anybody => return Ok(()),
             Admits::Users => Need::Grant,
@@ -200,7 +246,16 @@ impl Service {
             Admits::RootHere => Need::Administer,
             Admits::OperatorsHere => Need::Operate,
         };
-        Ok(self.newest().allows(caller, &need)?)
+        if is_on_call_duty && need == Need::Operate {
+            self.authorize(caller, &Demand::on_call())
+        } else {
+            self.authorize(caller, &need)
+        }
+    }
+
+    /// Checks a request against the rights that this member knows.
+    pub(crate) fn authorize(&self, caller: &Caller, request: &dyn Request) -> Result<(), Failure> {
+        Ok(self.newest().allows(caller, request)?)
     }
 }
 
@@ -265,7 +320,7 @@ impl Service {
         password: Option<Password>,
     ) -> Result<Answer<i64>, Failure> {
         let password = match password {
-            Some(password) => Some(self.hashed(context, password).await?),
+            Some(password) => Some(self.hashed(context, &name, password).await?),
             None => None,
         };
         self.change_auth(context, AuthCommand::UserAdd { name, password }).await
@@ -277,7 +332,7 @@ impl Service {
         name: String,
         password: Password,
     ) -> Result<Answer<i64>, Failure> {
-        let password = self.hashed(context, password).await?;
+        let password = self.hashed(context, &name, password).await?;
         self.change_auth(context, AuthCommand::UserPassword { name, password }).await
     }
 
@@ -332,21 +387,52 @@ impl Service {
     }
 
     /// A hash costs time: nobody gets it who may not change users anyway.
-    async fn hashed(&self, context: &Context, password: Password) -> Result<PasswordHash, Failure> {
+    async fn hashed(&self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
+        context.note_user(user);
         self.newest().allows(&context.caller, &Need::Administer)?;
+        // No password matches an empty hash. Unlike a user without a hash, this one can get a password through etcd's API.
+        if password.text().is_empty() && user != ROOT {
+            return Ok(PasswordHash::new(String::new()));
+        }
+        self.hash_new_password(password).await
+    }
+
+    async fn hash_new_password(&self, password: Password) -> Result<PasswordHash, Failure> {
+        if password.text().is_empty() {
+            let problem = "it is empty: check that the variable or file that should hold it is set".to_owned();
+            return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+        }
+        if let Some(policy) = self.inner.auth.policy.get() {
+            policy.check_length(&password)?;
+        }
         self.inner.auth.passwords.hash(password).await
     }
 
     /// Answers the revision of users and roles.
-    async fn change_auth(&self, context: &Context, command: AuthCommand) -> Result<Answer<i64>, Failure> {
-        let command = Command::Auth(command);
+    async fn change_auth(&self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
+        let command = Command::Auth(change.clone());
         crate::machine::validate(&command)?;
         self.ensure_all_know_users(context).await?;
-        let answer = self.propose(context, command, None).await?;
-        match answer.body {
-            Reply::Auth { auth_revision, .. } => Ok(self.answer(answer.header, auth_revision, false)),
-            other => Err(Failure::Fault(format!("a change of users was answered with {other:?}"))),
+        let grants_take = |change: &AuthCommand| matches!(change, AuthCommand::RoleGrant { permission, .. } if permission.to_take_range().is_some());
+        if change.list_changes().iter().any(grants_take) {
+            self.ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
         }
+        self.barrier(context).await?;
+        let view = self.newest();
+        // Others must not learn which names exist. Apply refuses them.
+        if view.allows(&context.caller, &Need::Administer).is_ok() {
+            names::check_new_names(&view, &change)?;
+        }
+        let preview = self.audit().is_on().then(|| view.preview_auth(&change)).flatten();
+        drop(view);
+        let answer = self.propose(context, command, None).await?;
+        let Reply::Auth { auth_revision, .. } = answer.body else {
+            return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
+        };
+        if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
+            trail.note_account_changes(changes, expected_revision == auth_revision);
+        }
+        Ok(self.answer(answer.header, auth_revision, false))
     }
 
     /// A member of a release that knows no users could not follow the log any more.

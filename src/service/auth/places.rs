@@ -71,7 +71,7 @@ impl Drop for Place {
 }
 
 /// A host has a whole /64 of IPv6 to send from.
-fn network(address: IpAddr) -> IpAddr {
+pub(super) fn network(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),

@@ -221,20 +221,32 @@ impl Service {
         (tries, reply): (bool, &TxnReply),
         (view, revision): (&View, Revision),
     ) -> Result<(Place, Option<Claim>, Option<u64>), Failure> {
-        let of = request.of.clone();
-        let key = of.claim(lease);
-        let claim = self.claim_at(view, &context.caller, &of, &key, revision)?;
-        let limit = read_limit(view, &context.caller, &of, revision)?;
-        let token = claim.as_ref().map_or(0, |claim| claim.token);
+        let (of, key) = (&request.of, request.of.claim(lease));
+        let leaves = txns::made(reply, &key);
+        // The place comes first, so that it takes the claim back if the caller has lost its right meanwhile.
+        let mut place = Place {
+            service: self.clone(),
+            context: context.clone(),
+            of: of.clone(),
+            key,
+            token: reply.revision,
+            lease,
+            own_ttl_ms,
+            leaves,
+            is_waiting: leaves,
+        };
+        let claim = self.claim_at(view, &context.caller, of, &place.key, revision)?;
+        let limit = read_limit(view, &context.caller, of, revision)?;
+        place.token = claim.as_ref().map_or(0, |claim| claim.token);
+        place.is_waiting |= claim.as_ref().is_some_and(|claim| !claim.held);
         // It may have gone since, as far as this member knows.
-        let is_there = view.get(&context.caller, &key, 0)?.is_some_and(|kv| kv.create_revision == token);
+        let is_there = view.get(&context.caller, &place.key, 0)?.is_some_and(|kv| kv.create_revision == place.token);
         let refused = tries && !reply.succeeded && claim.is_none();
         if !is_there && !refused {
-            return Err(gone(view, &of, lease));
+            place.keep();
+            return Err(gone(view, of, lease));
         }
-        let leaves = txns::made(reply, &key);
-        let (service, context) = (self.clone(), context.clone());
-        Ok((Place { service, context, of, key, token, lease, own_ttl_ms, leaves }, claim, limit))
+        Ok((place, claim, limit))
     }
 
     /// It is not known whether this lease was granted: if it was, nobody will use it.

@@ -7,7 +7,7 @@
 use super::queue::{QueueHead, Standing, gone};
 use super::{Claim, txns};
 use crate::machine::View;
-use crate::model::{ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
+use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
 use crate::service::{Context, Header, Service, timed_out, unknown_since};
 use crate::storage::mutant::{self, Mutant};
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
@@ -37,15 +37,17 @@ pub(super) struct Place {
     pub(super) own_ttl_ms: Option<u64>,
     /// This call made the claim, so it goes with the call.
     pub(super) leaves: bool,
+    /// The claim is the caller's own, and the caller has not been told that it holds. It goes if the caller is refused.
+    pub(super) is_waiting: bool,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        if self.leaves {
+        if self.leaves || self.check_right().is_err() {
             let (service, context) = (self.service.clone(), self.context(WITHDRAWAL_TIMEOUT));
-            let (key, token) = (self.key.clone(), self.token);
+            let (key, token, is_waiting) = (self.key.clone(), self.token, self.is_waiting);
             let tasks = self.service.inner.parts.tasks.clone();
-            tasks.spawn("leave a queue", async move { service.withdraw(&context, &key, token).await });
+            tasks.spawn("leave a queue", async move { service.withdraw(context, &key, token, is_waiting).await });
         }
     }
 }
@@ -53,7 +55,12 @@ impl Drop for Place {
 impl Place {
     /// The claim outlives this call.
     pub(super) fn keep(&mut self) {
-        self.leaves = false;
+        (self.leaves, self.is_waiting) = (false, false);
+    }
+
+    /// Fails if a waiter has lost the right to its claim.
+    fn check_right(&self) -> Result<(), Failure> {
+        if self.is_waiting { self.service.check_claim_right(&self.context, &self.key) } else { Ok(()) }
     }
 
     fn context(&self, timeout: Duration) -> Context {
@@ -144,6 +151,7 @@ impl Place {
         if view.lease(self.lease).is_none() {
             return Err(Rejection::LeaseNotFound(self.lease).into());
         }
+        self.check_right()?;
         let (header, claim) = self.look_at(&view)?;
         Ok(claim.held.then_some((header, claim)))
     }
@@ -227,11 +235,23 @@ async fn changed(before: &mut Option<Before>) -> bool {
 }
 
 impl Service {
-    /// Deletes a claim of a client that has gone, if it is still that claim.
-    async fn withdraw(&self, context: &Context, key: &Bytes, token: Revision) {
+    pub(in crate::service) fn check_claim_right(&self, context: &Context, key: &Bytes) -> Result<(), Failure> {
+        self.authorize(&context.caller, &txns::remove(&[(key.clone(), 0)]))
+    }
+
+    /// Deletes a claim of a client that has gone, if it is still that claim. If the client has lost its right, the member
+    /// deletes a claim that `is_waiting` itself. One that was held stays until its TTL ends: its holder may still be at work.
+    pub(in crate::service) async fn withdraw(
+        &self,
+        mut context: Context,
+        key: &Bytes,
+        token: Revision,
+        is_waiting: bool,
+    ) {
         let mut pause = Duration::from_millis(50);
         for _ in 0..WITHDRAWALS {
-            match self.txn(context, txns::remove(&[(key.clone(), token)]), None).await {
+            match self.txn(&context, txns::remove(&[(key.clone(), token)]), None).await {
+                Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
                 Err(failure) => tracing::debug!(%failure, "a claim could not be withdrawn yet"),
             }
@@ -268,7 +288,8 @@ pub enum HoldStep {
 }
 
 impl Hold {
-    pub(super) fn new(place: Place, claim: Claim, until: Option<Duration>) -> Self {
+    pub(super) fn new(mut place: Place, claim: Claim, until: Option<Duration>) -> Self {
+        place.is_waiting &= !claim.held;
         Self { place, until, held: claim.held, first: Some(claim), renew_soon: false }
     }
 
@@ -328,6 +349,7 @@ impl Hold {
                 let (_, claim) = confirmed?;
                 self.held = true;
                 place.service.inner.parts.metrics.claim_handovers.inc();
+                self.place.is_waiting = false;
                 Ok(HoldStep::Stands(claim))
             }
             () = tokio::time::sleep(pause.min(left)) => {

@@ -30,7 +30,8 @@ impl Service {
         if claim.held || wait.is_zero() {
             return Ok(self.answer(header, claim, false));
         }
-        let place = Place {
+        let is_waiting = self.newest().is_lease_owner(&context.caller, lease);
+        let mut place = Place {
             service: self.clone(),
             context: context.clone(),
             of: of.clone(),
@@ -39,11 +40,13 @@ impl Service {
             lease,
             own_ttl_ms: None,
             leaves: false,
+            is_waiting,
         };
         let confirmed = match tokio::time::timeout(wait, place.alive(place.confirmed_turn())).await {
             Ok(confirmed) => confirmed?,
             Err(_) => place.waits()?,
         };
+        place.keep();
         Ok(self.answer(confirmed.0, confirmed.1, false))
     }
 
@@ -107,6 +110,9 @@ impl Service {
             let holders: Vec<Claim> = queue.holders().cloned().collect();
             if holders.is_empty() && queue.limit.is_none() {
                 return Err(not_found(of, 0));
+            }
+            if of.kind == ClaimKind::Semaphore {
+                self.authorize(&context.caller, &txns::forget_limit(of))?;
             }
             let keys: Vec<_> = holders.iter().map(|claim| (claim.key.clone(), claim.token)).collect();
             if !self.claim_txn(context, txns::remove(&keys), None).await?.0.body {

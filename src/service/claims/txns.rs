@@ -47,7 +47,7 @@ pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
         let value = value(request);
         txn.failure.push(Op::Txn(Box::new(Txn {
             compares: vec![compare(&key, CompareOp::NotEqual, CompareTarget::Value(value.clone()))],
-            success: vec![put(&key, value, LeaseChoice::Keep)],
+            success: vec![put(&key, value, LeaseChoice::Attach(lease))],
             failure: Vec::new(),
         })));
     }

@@ -148,4 +148,26 @@ test("who lacks a right sees which, and nobody gets in without a password", { ti
   await page.getByRole("heading", { name: "Log in" }).waitFor();
 });
 
+test("a namespace's own user logs in, learns her rights and changes her password", { timeout: 60_000 }, async () => {
+  const root = { authorization: `Basic ${btoa("root:rootpw")}` };
+  await api("POST", "/v1/namespaces", { name: "team" }, root);
+  await api("PUT", "/v1/roles/dev?ns=team", { rules: [{ actions: ["read"], prefix: "app/" }] }, root);
+  await api("POST", "/v1/users?ns=team", { name: "tina", password: "old", roles: ["dev"] }, root);
+  const page = await open("");
+  await page.getByLabel("User").fill("tina");
+  await page.getByLabel("Password").fill("old");
+  await page.getByLabel("Namespace").fill("team");
+  await page.getByRole("button", { name: "Log in" }).click();
+  await page.getByText("3 of 3 voters up").waitFor();
+  await page.getByRole("link", { name: "Keys" }).click();
+  await page.getByText("your rights: read every key that begins with app/").waitFor();
+  await page.getByRole("link", { name: "Access" }).click();
+  await page.getByLabel("Current password").fill("old");
+  await page.getByLabel("New password").fill("new");
+  await page.getByLabel("Repeat it").fill("new");
+  await page.getByRole("button", { name: "Change" }).click();
+  await page.getByText("Your password is changed").waitFor();
+  await api("GET", "/v1/kv?ns=team&prefix=app/", undefined, { authorization: `Basic ${btoa("tina:new")}` });
+});
+
 test("no page had anything to complain of", () => assert.deepEqual(complaints, []));

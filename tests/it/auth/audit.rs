@@ -80,14 +80,14 @@ async fn every_route_and_method_leaves_one_line_with_its_user() {
     let ann = Who::Basic("ann", "pw");
     let mut expected = Vec::new();
     for route in tenure::api::ROUTES {
-        let (target, body, _) = rest(route.operation_id);
+        let (target, body) = rest(route.operation_id);
         let id = format!("rest-{}", route.operation_id);
         // Some streams have nothing to say, and one begins only when a claim holds.
         tokio::time::timeout(SOON, at.ask(&ann, &id, (route.method, target, body))).await.unwrap();
         expected.push((id, "rest", route.operation_id, !PUBLIC.contains(&route.operation_id)));
     }
     for method in methods().iter().filter(|method| !super::matrix::GRPC_ONLY.contains(&method.as_str())) {
-        let (path, body, _) = etcd(method);
+        let (path, body) = etcd(method);
         let (id, target) = (format!("etcd-{method}"), format!("/v3/{path}"));
         let first = async {
             let mut answer = at.ask(&ann, &id, ("POST", &target, &body.to_string())).await;
@@ -106,7 +106,7 @@ async fn every_route_and_method_leaves_one_line_with_its_user() {
         let is_later = |line: &&Value| operation.ends_with("Hold") && line["status"].is_null();
         let of: Vec<&Value> = all.iter().filter(|line| line["request_id"] == *id && !is_later(line)).collect();
         let fits = |line: &&Value| {
-            let is_login = matches!(operation, "authLogin" | "Authenticate");
+            let is_login = matches!(operation, "authOidc" | "authLogin" | "Authenticate");
             line["api"] == api
                 && line["operation"] == operation
                 && line["address"] == "127.0.0.1"
@@ -328,4 +328,59 @@ async fn the_file_is_opened_again_and_without_it_strict_members_change_nothing()
     let first = PathBuf::from(format!("{}.1", at.file.display()));
     eventually("a full file gives way", SOON, async || first.exists()).await;
     assert!(std::fs::metadata(&at.file).unwrap().len() <= 64 << 10);
+}
+
+#[tokio::test]
+async fn lines_say_which_token_acted_and_which_rights_changed() {
+    let at = audited(&[]).await;
+    let made: Value =
+        at.ask(&at.root, "made", ("POST", "/v1/tokens", r#"{"name":"ci","user":"root"}"#)).await.json().await.unwrap();
+    let token = Who::Token(made["token"].as_str().unwrap().to_owned());
+    at.door.add_role(&at.root, "hr", &[("READ", "a", "")]).await;
+    at.ask(&token, "set", ("PUT", "/v1/roles/hr", r#"{"rules":[{"actions":["write"],"key":"b"}]}"#)).await;
+    let line = at.one("set").await;
+    assert_eq!(
+        json!([line["token_id"], line["token_name"], line["user_namespace"]]),
+        json!([made["id"], "ci", "default"])
+    );
+    assert_eq!(line["changes"], json!([{"role": "hr", "before": ["read a"], "after": ["write b"]}]));
+    at.ask(&at.root, "end", ("DELETE", &format!("/v1/tokens/{}", made["id"].as_str().unwrap()), "")).await;
+    assert_eq!(
+        at.one("end").await["changes"],
+        json!([{"token_id": made["id"], "token_name": "ci", "user": "root", "revoked": true}])
+    );
+}
+
+#[tokio::test]
+async fn a_refusal_reads_the_same_through_both_apis() {
+    let at = audited(&[]).await;
+    at.door.add_user(&at.root, "ann", "pw", None).await;
+    let ann = Who::Basic("ann", "pw");
+    for (rest, path, body, target) in [
+        (("PUT", "/v1/kv/a", ""), "kv/put", json!({"key": b64("a")}), json!({"key": "a"})),
+        (
+            ("GET", "/v1/kv?prefix=a", ""),
+            "kv/range",
+            json!({"key": b64("a"), "range_end": b64("b")}),
+            json!({"prefix": "a"}),
+        ),
+        (("GET", "/v1/watch?key=a", ""), "watch", json!({"create_request": {"key": b64("a")}}), json!({"key": "a"})),
+        (("POST", "/v1/locks/d", ""), "lock/lock", json!({"name": b64("_tenure/locks/d")}), json!({"lock": "d"})),
+        (("POST", "/v1/users", r#"{"name":"eve"}"#), "auth/user/add", json!({"name": "eve"}), json!({"user": "eve"})),
+        (("PATCH", "/v1/users/root", "{}"), "auth/user/changepw", json!({"name": "root"}), json!({"user": "root"})),
+        (("DELETE", "/v1/roles/hr", ""), "auth/role/delete", json!({"role": "hr"}), json!({"role": "hr"})),
+        (
+            ("POST", "/v1/auth/login", r#"{"user":"ann","password":""}"#),
+            "auth/authenticate",
+            json!({"name": "ann"}),
+            json!(null),
+        ),
+    ] {
+        at.ask(&ann, rest.1, rest).await;
+        let _open = at.ask(&ann, path, ("POST", &format!("/v3/{path}"), &body.to_string())).await;
+        let [by_rest, by_etcd] = [at.one(rest.1).await, at.one(path).await]
+            .map(|line| json!([line["user"], line["result"], line["refusal"]]));
+        assert_eq!(by_rest, by_etcd);
+        assert_eq!(json!([by_rest[0], by_rest[1], by_rest[2]["target"]]), json!(["ann", "refused", target]));
+    }
 }

@@ -84,9 +84,25 @@ impl Shell {
         (output.status.code().unwrap_or(-1), said.concat())
     }
 
-    fn path(&self, name: &str) -> String {
+    /// Runs each line, and checks its exit code and a part of its output.
+    pub(super) async fn expect(&self, cases: &[(&str, i32, &str)]) {
+        for (line, code, said) in cases {
+            let (ended, output) = self.run(&[], &words(line)).await;
+            assert!(ended == *code && output.contains(said), "{line}: expected {code} {said:?}, got {ended}: {output}");
+        }
+    }
+
+    pub(super) fn path(&self, name: &str) -> String {
         self.dir.path().join(name).display().to_string()
     }
+}
+
+/// A node with authentication on, and a shell in which root is logged in.
+pub(super) async fn start_secured(arguments: &[&str]) -> (Node, Door, Shell) {
+    let (node, door) = node(arguments).await;
+    let shell = Shell::on(&node.url());
+    shell.expect(&[("auth enable --user root:rootpw", 0, "is on")]).await;
+    (node, door, shell)
 }
 
 pub(super) fn words(line: &str) -> Vec<&str> {

@@ -1,60 +1,44 @@
-//! Every route of REST and every method of etcd's, against everybody who may come: what each may do is
-//! one table, and a route or method without a row fails.
+//! Tries every operation of REST and every method of etcd's as every kind of user, and compares with `rights.txt`.
+//! An operation without a row fails, and so does a row without an operation.
 
 use super::{Door, Who, b64, node};
+use crate::support::grpc::Etcd;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tenure_cli::client::etcd::pb::etcdserverpb::RangeRequest;
 
-/// What it takes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Takes {
-    Nothing,
-    /// To be any user.
-    AnyUser,
-    /// On the key `m/key`.
-    Read,
-    Write,
-    Both,
-    /// On all keys below `m/`.
-    ReadAll,
-    WriteAll,
-    BothAll,
-    /// To look after the members.
-    Operate,
-    Backup,
-    Root,
+fn list_rows() -> impl Iterator<Item = Vec<&'static str>> {
+    let lines = include_str!("rights.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| line.split_whitespace().collect())
 }
 
-/// Who comes, and what that one may: read and write the key, read and write all below its prefix.
+pub(crate) fn find_cell(operation: &str, kind: &str) -> &'static str {
+    let column = list_rows().next().unwrap().iter().position(|name| *name == kind).unwrap();
+    list_rows().find(|row| row[0] == operation).unwrap_or_else(|| panic!("rights.txt has no row for {operation}"))
+        [column]
+}
+
+#[test]
+fn the_table_has_exactly_the_operations_that_exist() {
+    let mut operations = methods();
+    operations.extend(tenure::api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
+    let rows: BTreeSet<String> = list_rows().skip(1).map(|row| row[0].to_owned()).collect();
+    assert_eq!(rows.symmetric_difference(&operations).collect::<Vec<_>>(), [""; 0]);
+}
+
 struct Principal {
+    /// Its column in the table.
+    kind: &'static str,
     name: &'static str,
     who: Who,
-    is_somebody: bool,
-    key: (bool, bool),
-    prefix: (bool, bool),
-    is_root: bool,
-    operates: bool,
-    backs_up: bool,
 }
 
 impl Principal {
-    fn has(&self, takes: Takes) -> bool {
-        let both = |(reads, writes): (bool, bool)| reads && writes;
-        self.is_root
-            || match takes {
-                Takes::Nothing | Takes::AnyUser => true,
-                Takes::Read => self.key.0,
-                Takes::Write => self.key.1,
-                Takes::Both => both(self.key),
-                Takes::ReadAll => self.prefix.0,
-                Takes::WriteAll => self.prefix.1,
-                Takes::BothAll => both(self.prefix),
-                Takes::Operate => self.operates,
-                Takes::Backup => self.backs_up,
-                Takes::Root => false,
-            }
+    fn check_cell(&self, operation: &str, found: &str) -> Option<String> {
+        let expected = find_cell(operation, self.kind);
+        (found != expected).then(|| format!("{operation} by {}: {found}, but the table says {expected}", self.name))
     }
 }
 
@@ -96,7 +80,16 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
     ] {
         door.add_user(&root, name, "pw", role).await;
     }
-    for role in ["operator", "backup", "reader"] {
+    let targets = [("locks", "m"), ("semaphores", "m"), ("elections", "m"), ("prefix", "m/l/"), ("prefix", "m/e/")];
+    let rules = targets.map(|(kind, name)| json!({"actions": ["take"], kind: name}));
+    assert_eq!(door.status(&root, "PUT", "/v1/roles/takes", &json!({"rules": rules}).to_string()).await, 201);
+    assert_eq!(door.status(&root, "POST", "/v1/namespaces", r#"{"name":"team"}"#).await, 201);
+    let tenant = async |name: &str, roles: &[&str]| {
+        let made =
+            door.ask(&root, "POST", "/v1/tokens?ns=team", &json!({"name": name, "roles": roles}).to_string()).await;
+        Who::Token(made.json::<Value>().await.unwrap()["token"].as_str().unwrap().to_owned())
+    };
+    for role in ["operator", "on-call", "backup", "reader", "takes"] {
         let user = json!({"name": format!("u-{role}"), "password": "pw", "roles": [role]}).to_string();
         assert_eq!(door.status(&root, "POST", "/v1/users", &user).await, 201);
     }
@@ -111,22 +104,8 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
     let (deleted, changed) = (token("u-deleted").await, token("u-changed").await);
     door.call(&root, "auth/user/delete", json!({"name": "u-deleted"})).await;
     door.call(&root, "auth/user/changepw", json!({"name": "u-changed", "password": "new"})).await;
-    let nobody = |name: &'static str, who: Who| Principal {
-        name,
-        who,
-        is_somebody: false,
-        key: (false, false),
-        prefix: (false, false),
-        is_root: false,
-        operates: false,
-        backs_up: false,
-    };
-    let user = |name: &'static str, who: Who, key: (bool, bool), prefix: (bool, bool)| Principal {
-        key,
-        prefix,
-        is_somebody: true,
-        ..nobody(name, who)
-    };
+    let nobody = |name, who| Principal { kind: "nobody", name, who };
+    let user = |kind, who| Principal { kind, name: kind, who };
     vec![
         nobody("anonymous", Who::Nobody),
         nobody("garbage", Who::Token("garbage.12".into())),
@@ -136,127 +115,136 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
         nobody("token older than the password", changed),
         nobody("user without a password", Who::Basic("u-cert", "pw")),
         nobody("wrong password", Who::Basic("u-both", "wrong")),
-        user("no role", token("u-none").await, (false, false), (false, false)),
-        user("reads one key", token("u-one").await, (true, false), (false, false)),
-        user("reads", token("u-reads").await, (true, false), (true, false)),
-        Principal { operates: true, ..user("operator", token("u-operator").await, (false, false), (false, false)) },
-        Principal { backs_up: true, ..user("backup", token("u-backup").await, (false, false), (false, false)) },
-        user("reader", token("u-reader").await, (true, false), (true, false)),
-        user("writes", token("u-writes").await, (false, true), (false, true)),
-        user("reads and writes", token("u-both").await, (true, true), (true, true)),
-        user("reads and writes, by password", Who::Basic("u-both", "pw"), (true, true), (true, true)),
-        Principal { is_root: true, ..user("root", root, (true, true), (true, true)) },
+        user("no-role", token("u-none").await),
+        user("one-key", token("u-one").await),
+        user("reads", token("u-reads").await),
+        user("writes", token("u-writes").await),
+        user("both", token("u-both").await),
+        user("takes", token("u-takes").await),
+        user("reader", token("u-reader").await),
+        user("backup", token("u-backup").await),
+        user("on-call", token("u-on-call").await),
+        user("operator", token("u-operator").await),
+        Principal { kind: "both", name: "both, by password", who: Who::Basic("u-both", "pw") },
+        user("ns-user", tenant("tom", &[]).await),
+        user("ns-root", tenant("tina", &["root"]).await),
+        user("root", root),
     ]
 }
 
-/// A request for an operation of REST that does no harm when it is allowed, and what it takes.
-pub(crate) fn rest(operation: &str) -> (&'static str, &'static str, Takes) {
+/// A request for an operation of REST that does no harm when it is allowed.
+pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
     match operation {
-        "kvGet" | "kvHead" => ("/v1/kv/m/key", "", Takes::Read),
-        "kvPut" => ("/v1/kv/m/key", "v", Takes::Write),
-        "kvPatch" => ("/v1/kv/m/key", r#"{"a":1}"#, Takes::Write),
-        "kvDelete" => ("/v1/kv/m/key", "", Takes::Write),
-        "kvList" => ("/v1/kv?prefix=m/", "", Takes::ReadAll),
-        "kvDeleteRange" => ("/v1/kv?prefix=m/", "", Takes::WriteAll),
-        "kvImport" => ("/v1/import?on_conflict=overwrite", r#"{"key":"m/key","value":"v"}"#, Takes::Write),
-        "txn" => ("/v1/txn", r#"{"then":[{"get":{"key":"m/key"}},{"put":{"key":"m/key","value":"v"}}]}"#, Takes::Both),
-        "watch" => ("/v1/watch?prefix=m/&wait=1ms", "", Takes::ReadAll),
-        "historyGet" => ("/v1/history/m/key", "", Takes::Read),
-        "logGet" => ("/v1/log?prefix=m/", "", Takes::ReadAll),
-        "diffGet" => ("/v1/diff?prefix=m/&from=1", "", Takes::ReadAll),
-        "revert" => ("/v1/revert?prefix=m/none&to=1", "", Takes::BothAll),
-        "counterGet" => ("/v1/counters/m/key", "", Takes::Read),
-        "counterAdd" => ("/v1/counters/m/key?add=1", "", Takes::Both),
-        "ttlGet" => ("/v1/ttl/m/key", "", Takes::Read),
-        "ttlPut" => ("/v1/ttl/m/key?ttl=60s", "", Takes::Write),
-        "ttlDelete" => ("/v1/ttl/m/key", "", Takes::Write),
-        "leaseGrant" => ("/v1/leases?ttl=1s", "", Takes::AnyUser),
-        "leaseList" => ("/v1/leases", "", Takes::AnyUser),
+        "kvGet" | "kvHead" => ("/v1/kv/m/key", ""),
+        "kvPut" => ("/v1/kv/m/key", "v"),
+        "kvPatch" => ("/v1/kv/m/key", r#"{"a":1}"#),
+        "kvDelete" => ("/v1/kv/m/key", ""),
+        "kvList" => ("/v1/kv?prefix=m/", ""),
+        "kvDeleteRange" => ("/v1/kv?prefix=m/", ""),
+        "kvImport" => ("/v1/import?on_conflict=overwrite", r#"{"key":"m/key","value":"v"}"#),
+        "txn" => ("/v1/txn", r#"{"then":[{"get":{"key":"m/key"}},{"put":{"key":"m/key","value":"v"}}]}"#),
+        "watch" => ("/v1/watch?prefix=m/&wait=1ms", ""),
+        "historyGet" => ("/v1/history/m/key", ""),
+        "logGet" => ("/v1/log?prefix=m/", ""),
+        "diffGet" => ("/v1/diff?prefix=m/&from=1", ""),
+        "revert" => ("/v1/revert?prefix=m/none&to=1", ""),
+        "counterGet" => ("/v1/counters/m/key", ""),
+        "counterAdd" => ("/v1/counters/m/key?add=1", ""),
+        "ttlGet" => ("/v1/ttl/m/key", ""),
+        "ttlPut" => ("/v1/ttl/m/key?ttl=60s", ""),
+        "ttlDelete" => ("/v1/ttl/m/key", ""),
+        "leaseGrant" => ("/v1/leases?ttl=1s", ""),
+        "leaseList" => ("/v1/leases", ""),
         // The lease of `m/key`'s neighbour: see `matrix`.
-        "leaseGet" => ("/v1/leases/0000000000000077", "", Takes::AnyUser),
-        "leaseRevoke" => ("/v1/leases/0000000000000077", "", Takes::WriteAll),
-        "leaseKeepalive" => ("/v1/leases/0000000000000077/keepalive", "", Takes::WriteAll),
-        "leaseHold" => ("/v1/leases/0000000000000077/hold", "", Takes::WriteAll),
-        "rateGet" => ("/v1/ratelimits/m/key?limit=10&per=1s", "", Takes::BothAll),
-        "rateTake" => ("/v1/ratelimits/m/key?limit=10&per=1s", "", Takes::BothAll),
-        "rateReset" => ("/v1/ratelimits/m/key", "", Takes::WriteAll),
+        "leaseGet" => ("/v1/leases/0000000000000077", ""),
+        "leaseRevoke" => ("/v1/leases/0000000000000077", ""),
+        "leaseKeepalive" => ("/v1/leases/0000000000000077/keepalive", ""),
+        "leaseHold" => ("/v1/leases/0000000000000077/hold", ""),
+        "rateGet" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
+        "rateTake" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
+        "rateReset" => ("/v1/ratelimits/m/key", ""),
         // Claims that are not there: it ends with the look. `nobody_lets_go_of_what_is_not_theirs` has those that are.
-        "lockList" => ("/v1/locks", "", Takes::ReadAll),
-        "lockGet" => ("/v1/locks/m", "", Takes::ReadAll),
-        "lockAcquire" => ("/v1/locks/m?ttl=1s", "", Takes::BothAll),
-        "lockBreak" => ("/v1/locks/m", "", Takes::BothAll),
-        "lockHold" => ("/v1/locks/m/hold?ttl=1s", "", Takes::BothAll),
-        "lockClaimGet" => ("/v1/locks/m/claims/0000000000000001", "", Takes::ReadAll),
-        "lockRelease" => ("/v1/locks/m/claims/0000000000000001", "", Takes::ReadAll),
-        "semaphoreList" => ("/v1/semaphores", "", Takes::ReadAll),
-        "semaphoreGet" => ("/v1/semaphores/m", "", Takes::ReadAll),
-        "semaphoreAcquire" => ("/v1/semaphores/m?limit=2&ttl=1s", "", Takes::BothAll),
-        "semaphoreBreak" => ("/v1/semaphores/m", "", Takes::BothAll),
-        "semaphoreHold" => ("/v1/semaphores/m/hold?limit=2&ttl=1s", "", Takes::BothAll),
-        "semaphoreClaimGet" => ("/v1/semaphores/m/claims/0000000000000001", "", Takes::ReadAll),
-        "semaphoreRelease" => ("/v1/semaphores/m/claims/0000000000000001", "", Takes::ReadAll),
-        "electionList" => ("/v1/elections", "", Takes::ReadAll),
-        "electionGet" => ("/v1/elections/m", "", Takes::ReadAll),
-        "electionCampaign" => ("/v1/elections/m?ttl=1s", "", Takes::BothAll),
-        "electionHold" => ("/v1/elections/m/hold?ttl=1s", "", Takes::BothAll),
-        "electionObserve" => ("/v1/elections/m/observe", "", Takes::ReadAll),
-        "electionClaimGet" => ("/v1/elections/m/claims/0000000000000001", "", Takes::ReadAll),
-        "electionProclaim" => ("/v1/elections/m/claims/0000000000000001", "v", Takes::ReadAll),
-        "electionResign" => ("/v1/elections/m/claims/0000000000000001", "", Takes::ReadAll),
-        "clusterGet" => ("/v1/cluster", "", Takes::AnyUser),
-        "memberList" => ("/v1/cluster/members", "", Takes::AnyUser),
-        "memberGet" => ("/v1/cluster/members/n1", "", Takes::AnyUser),
-        "statusGet" => ("/v1/status", "", Takes::AnyUser),
-        "memberAdd" => ("/v1/cluster/members", "", Takes::Operate),
-        "memberPatch" => ("/v1/cluster/members/nobody?name=x", "", Takes::Operate),
-        "memberRemove" => ("/v1/cluster/members/nobody", "", Takes::Operate),
-        "memberPromote" => ("/v1/cluster/members/nobody/promote", "", Takes::Operate),
-        "memberReplace" => ("/v1/cluster/members/nobody/replace", "", Takes::Operate),
-        "leaderMove" => ("/v1/cluster/leader?to=nobody", "", Takes::Operate),
-        "compact" => ("/v1/compact?revision=99999999", "", Takes::Root),
-        "snapshotGet" => ("/v1/snapshot", "", Takes::Backup),
-        "restore" => ("/v1/restore", "", Takes::Root),
-        "topGet" => ("/v1/top?for=10ms", "", Takes::Root),
-        "hashGet" => ("/v1/hash", "", Takes::Operate),
-        "configGet" => ("/v1/config", "", Takes::Operate),
-        "logLevelPut" => ("/v1/log-level?level=nonsense", "", Takes::Operate),
-        "authGet" => ("/v1/auth", "", Takes::Root),
-        "authPut" => ("/v1/auth", r#"{"enabled":true}"#, Takes::Root),
-        "authWays" => ("/v1/auth/login", "", Takes::Nothing),
-        "authLogin" => ("/v1/auth/login", "{}", Takes::Nothing),
+        "lockList" => ("/v1/locks", ""),
+        "lockGet" => ("/v1/locks/m", ""),
+        "lockAcquire" => ("/v1/locks/m?ttl=1s", ""),
+        "lockBreak" => ("/v1/locks/m", ""),
+        "lockHold" => ("/v1/locks/m/hold?ttl=1s", ""),
+        "lockClaimGet" => ("/v1/locks/m/claims/0000000000000001", ""),
+        "lockRelease" => ("/v1/locks/m/claims/0000000000000001", ""),
+        "semaphoreList" => ("/v1/semaphores", ""),
+        "semaphoreGet" => ("/v1/semaphores/m", ""),
+        "semaphoreAcquire" => ("/v1/semaphores/m?limit=2&ttl=1s", ""),
+        "semaphoreBreak" => ("/v1/semaphores/m", ""),
+        "semaphoreHold" => ("/v1/semaphores/m/hold?limit=2&ttl=1s", ""),
+        "semaphoreClaimGet" => ("/v1/semaphores/m/claims/0000000000000001", ""),
+        "semaphoreRelease" => ("/v1/semaphores/m/claims/0000000000000001", ""),
+        "electionList" => ("/v1/elections", ""),
+        "electionGet" => ("/v1/elections/m", ""),
+        "electionCampaign" => ("/v1/elections/m?ttl=1s", ""),
+        "electionHold" => ("/v1/elections/m/hold?ttl=1s", ""),
+        "electionObserve" => ("/v1/elections/m/observe", ""),
+        "electionClaimGet" => ("/v1/elections/m/claims/0000000000000001", ""),
+        "electionProclaim" => ("/v1/elections/m/claims/0000000000000001", "v"),
+        "electionResign" => ("/v1/elections/m/claims/0000000000000001", ""),
+        "clusterGet" => ("/v1/cluster", ""),
+        "memberList" => ("/v1/cluster/members", ""),
+        "memberGet" => ("/v1/cluster/members/n1", ""),
+        "statusGet" => ("/v1/status", ""),
+        "memberAdd" => ("/v1/cluster/members", ""),
+        "memberPatch" => ("/v1/cluster/members/nobody?name=x", ""),
+        "memberRemove" => ("/v1/cluster/members/nobody", ""),
+        "memberPromote" => ("/v1/cluster/members/nobody/promote", ""),
+        "memberReplace" => ("/v1/cluster/members/nobody/replace", ""),
+        "leaderMove" => ("/v1/cluster/leader?to=nobody", ""),
+        "compact" => ("/v1/compact?revision=99999999", ""),
+        "snapshotGet" => ("/v1/snapshot", ""),
+        "restore" => ("/v1/restore", ""),
+        "topGet" => ("/v1/top?for=10ms", ""),
+        "hashGet" => ("/v1/hash", ""),
+        "configGet" => ("/v1/config", ""),
+        "logLevelPut" => ("/v1/log-level?level=nonsense", ""),
+        "authGet" => ("/v1/auth", ""),
+        "authPut" => ("/v1/auth", r#"{"enabled":true}"#),
+        "authWays" => ("/v1/auth/login", ""),
+        "authLogin" => ("/v1/auth/login", "{}"),
         // Its token is needed for the next row.
-        "authLogout" => ("/v1/auth/logout?nonsense", "", Takes::AnyUser),
-        "authWhoami" => ("/v1/auth/whoami", "", Takes::AnyUser),
-        "authCheck" => ("/v1/auth/check", r#"{"action":"admin"}"#, Takes::AnyUser),
-        "userList" | "userAdd" => ("/v1/users", "{}", Takes::Root),
-        "userGet" | "userPatch" | "userDelete" => ("/v1/users/nobody", r#"{"roles":[]}"#, Takes::Root),
-        "roleList" | "roleAdd" => ("/v1/roles", "{}", Takes::Root),
-        "roleGet" | "rolePut" | "roleDelete" => ("/v1/roles/nobody", r#"{"rules":[{}]}"#, Takes::Root),
-        "tokenList" | "tokenAdd" => ("/v1/tokens", "{}", Takes::Root),
-        "tokenDelete" => ("/v1/tokens/0000000000000001", "", Takes::Root),
-        "namespaceList" => ("/v1/namespaces", "", Takes::Root),
-        "namespaceAdd" => ("/v1/namespaces", "{}", Takes::Root),
-        "namespaceGet" | "namespacePatch" | "namespaceDelete" => ("/v1/namespaces/nowhere", "{}", Takes::Root),
-        "livez" => ("/livez", "", Takes::Nothing),
-        "livezCheck" => ("/livez/ping", "", Takes::Nothing),
-        "readyzCheck" => ("/readyz/leader", "", Takes::Nothing),
-        "readyz" => ("/readyz", "", Takes::Nothing),
-        "health" => ("/health", "", Takes::Nothing),
-        "version" => ("/version", "", Takes::Nothing),
-        "metrics" => ("/metrics", "", Takes::Nothing),
-        "openapiYaml" => ("/openapi.yaml", "", Takes::Nothing),
-        "openapiJson" => ("/openapi.json", "", Takes::Nothing),
-        "root" => ("/", "", Takes::Nothing),
+        "authLogout" => ("/v1/auth/logout?nonsense", ""),
+        "authWhoami" => ("/v1/auth/whoami", ""),
+        "authCheck" => ("/v1/auth/check", r#"{"action":"admin"}"#),
+        "authWho" => ("/v1/auth/who", r#"{"action":"admin"}"#),
+        "authOidc" => ("/v1/auth/oidc", "{}"),
+        "userList" | "userAdd" => ("/v1/users", "{}"),
+        "userGet" | "userPatch" | "userDelete" => ("/v1/users/nobody", r#"{"roles":[]}"#),
+        "roleList" | "roleAdd" => ("/v1/roles", "{}"),
+        "roleGet" | "rolePut" | "rolePatch" | "roleDelete" => ("/v1/roles/nobody", r#"{"rules":[{}]}"#),
+        "tokenList" | "tokenAdd" => ("/v1/tokens", "{}"),
+        "tokenDelete" => ("/v1/tokens/0000000000000001", ""),
+        "namespaceList" => ("/v1/namespaces", ""),
+        "namespaceAdd" => ("/v1/namespaces", "{}"),
+        "namespaceGet" | "namespacePatch" | "namespaceDelete" => ("/v1/namespaces/nowhere", "{}"),
+        "livez" => ("/livez", ""),
+        "livezCheck" => ("/livez/ping", ""),
+        "readyzCheck" => ("/readyz/leader", ""),
+        "readyz" => ("/readyz", ""),
+        "health" => ("/health", ""),
+        "version" => ("/version", ""),
+        "metrics" => ("/metrics", ""),
+        "openapiYaml" => ("/openapi.yaml", ""),
+        "openapiJson" => ("/openapi.json", ""),
+        "root" => ("/", ""),
         unknown => panic!("no row says who may ask for {unknown}"),
     }
 }
 
 /// A lease that hangs on keys below `m/`, so that it takes the right to write them.
 async fn hang(door: &Door, root: &Who) {
-    let grant = json!({"ID": "119", "TTL": "600"});
-    door.ask(root, "POST", "/v3/lease/grant", &grant.to_string()).await;
-    door.call(root, "kv/put", json!({"key": b64("m/leased"), "value": b64("v"), "lease": "119"})).await;
-    door.call(root, "kv/put", json!({"key": b64("m/key"), "value": b64("{}")})).await;
+    for namespace in ["default", "team"] {
+        let grant = json!({"ID": "119", "TTL": "600"});
+        door.ask(root, "POST", &format!("/v3/lease/grant?ns={namespace}"), &grant.to_string()).await;
+        let put = format!("kv/put?ns={namespace}");
+        door.call(root, &put, json!({"key": b64("m/leased"), "value": b64("v"), "lease": "119"})).await;
+        door.call(root, &put, json!({"key": b64("m/key"), "value": b64("{}")})).await;
+    }
 }
 
 #[tokio::test]
@@ -266,34 +254,31 @@ async fn every_route_against_everybody() {
     let principals = principals(&door, root.clone(), expired).await;
     let mut wrong = Vec::new();
     for route in tenure::api::ROUTES {
-        let (target, body, takes) = rest(route.operation_id);
+        let (target, body) = rest(route.operation_id);
         for principal in &principals {
             if matches!(route.operation_id, "leaseRevoke" | "kvPatch" | "ttlGet" | "leaseKeepalive" | "leaseHold") {
                 hang(&door, &root).await;
+            }
+            if let Some(kind) = route.operation_id.strip_suffix("Break") {
+                let limit = if kind == "semaphore" { "&limit=2" } else { "" };
+                while door.status(&root, "DELETE", target, "").await == 200 {}
+                door.ask(&root, "POST", &format!("{target}?ttl=60s{limit}"), "").await;
             }
             let status = door.status(&principal.who, route.method, target, body).await;
             if (route.operation_id, status) == ("leaseHold", 200) {
                 // The lease goes with the connection, which ended with the answer; not while it is hung on again.
                 eventually("the held lease has gone", Duration::from_secs(20), async || {
-                    door.status(&root, "GET", "/v1/leases/0000000000000077", "").await == 404
+                    door.status(&principal.who, "GET", "/v1/leases/0000000000000077", "").await == 404
                 })
                 .await;
             }
-            let refused = match status {
-                401 => Some(401),
-                403 => Some(403),
-                _ => None,
+            let found = match status {
+                401 => "401",
+                403 => "-",
+                500.. => "a server error",
+                _ => "yes",
             };
-            let expected = if takes == Takes::Nothing || principal.is_somebody && principal.has(takes) {
-                None
-            } else if principal.is_somebody {
-                Some(403)
-            } else {
-                Some(401)
-            };
-            if refused != expected || status >= 500 {
-                wrong.push(format!("{} by {}: {status}, takes {takes:?}", route.operation_id, principal.name));
-            }
+            wrong.extend(principal.check_cell(route.operation_id, found));
         }
     }
     assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
@@ -302,71 +287,67 @@ async fn every_route_against_everybody() {
 const LAST: &str = "Auth.AuthDisable";
 
 /// A request for a method of etcd's that does no harm when it is allowed.
-pub(crate) fn etcd(method: &str) -> (&'static str, Value, Takes) {
+pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
     let key = || json!({"key": b64("m/key")});
     let claim = || json!({"leader": {"name": b64("m/e"), "key": b64("m/e/1"), "rev": "1", "lease": "1"}});
     match method {
-        "KV.Range" => ("kv/range", key(), Takes::Read),
-        "KV.Put" => ("kv/put", json!({"key": b64("m/key"), "prev_kv": true}), Takes::Both),
-        "KV.DeleteRange" => ("kv/deleterange", json!({"key": b64("m/"), "range_end": b64("m0")}), Takes::WriteAll),
+        "KV.Range" => ("kv/range", key()),
+        "KV.Put" => ("kv/put", json!({"key": b64("m/key"), "prev_kv": true})),
+        "KV.DeleteRange" => ("kv/deleterange", json!({"key": b64("m/"), "range_end": b64("m0")})),
         "KV.Txn" => {
             let inner = json!({"failure": [{"request_put": {"key": b64("m/key")}}]});
-            ("kv/txn", json!({"failure": [{"request_txn": inner}]}), Takes::Write)
+            ("kv/txn", json!({"failure": [{"request_txn": inner}]}))
         }
-        "KV.Compact" => ("kv/compaction", json!({"revision": "99999999"}), Takes::Root),
-        "Lease.LeaseGrant" => ("lease/grant", json!({"TTL": "2"}), Takes::AnyUser),
-        "Lease.LeaseRevoke" => ("lease/revoke", json!({"ID": "119"}), Takes::WriteAll),
-        "Lease.LeaseTimeToLive" => ("lease/timetolive", json!({"ID": "119", "keys": true}), Takes::ReadAll),
-        "Lease.LeaseLeases" => ("lease/leases", json!({}), Takes::AnyUser),
-        "Cluster.MemberList" => ("cluster/member/list", json!({}), Takes::AnyUser),
-        "Cluster.MemberAdd" => ("cluster/member/add", json!({}), Takes::Operate),
-        "Cluster.MemberRemove" => ("cluster/member/remove", json!({"ID": "1"}), Takes::Operate),
-        "Cluster.MemberUpdate" => ("cluster/member/update", json!({"ID": "1"}), Takes::Operate),
-        "Cluster.MemberPromote" => ("cluster/member/promote", json!({"ID": "1"}), Takes::Operate),
-        "Maintenance.Alarm" => ("maintenance/alarm", json!({"action": "DEACTIVATE"}), Takes::Operate),
-        "Maintenance.Status" => ("maintenance/status", json!({}), Takes::AnyUser),
-        "Maintenance.Defragment" => ("maintenance/defragment", json!({}), Takes::Operate),
-        "Maintenance.Hash" => ("maintenance/hash", json!({}), Takes::Operate),
-        "Maintenance.HashKV" => ("maintenance/hashkv", json!({}), Takes::Root),
-        "Maintenance.Snapshot" => ("maintenance/snapshot", json!({}), Takes::Backup),
-        "Maintenance.MoveLeader" => ("maintenance/transfer-leadership", json!({"targetID": "1"}), Takes::Operate),
-        "Maintenance.Downgrade" => ("maintenance/downgrade", json!({}), Takes::Operate),
-        "Auth.AuthEnable" => ("auth/enable", json!({}), Takes::Root),
+        "KV.Compact" => ("kv/compaction", json!({"revision": "99999999"})),
+        "Lease.LeaseGrant" => ("lease/grant", json!({"TTL": "2"})),
+        "Lease.LeaseRevoke" => ("lease/revoke", json!({"ID": "119"})),
+        "Lease.LeaseTimeToLive" => ("lease/timetolive", json!({"ID": "119", "keys": true})),
+        "Lease.LeaseLeases" => ("lease/leases", json!({})),
+        "Cluster.MemberList" => ("cluster/member/list", json!({})),
+        "Cluster.MemberAdd" => ("cluster/member/add", json!({})),
+        "Cluster.MemberRemove" => ("cluster/member/remove", json!({"ID": "1"})),
+        "Cluster.MemberUpdate" => ("cluster/member/update", json!({"ID": "1"})),
+        "Cluster.MemberPromote" => ("cluster/member/promote", json!({"ID": "1"})),
+        "Maintenance.Alarm" => ("maintenance/alarm", json!({"action": "DEACTIVATE"})),
+        "Maintenance.Status" => ("maintenance/status", json!({})),
+        "Maintenance.Defragment" => ("maintenance/defragment", json!({})),
+        "Maintenance.Hash" => ("maintenance/hash", json!({})),
+        "Maintenance.HashKV" => ("maintenance/hashkv", json!({})),
+        "Maintenance.Snapshot" => ("maintenance/snapshot", json!({})),
+        "Maintenance.MoveLeader" => ("maintenance/transfer-leadership", json!({"targetID": "1"})),
+        "Maintenance.Downgrade" => ("maintenance/downgrade", json!({})),
+        "Auth.AuthEnable" => ("auth/enable", json!({})),
         // The last row: after root's cell, which is its last, everything stands open.
-        LAST => ("auth/disable", json!({}), Takes::Root),
-        "Auth.AuthStatus" => ("auth/status", json!({}), Takes::Nothing),
-        "Auth.Authenticate" => ("auth/authenticate", json!({"name": "root", "password": "rootpw"}), Takes::Nothing),
-        "Auth.UserAdd" => ("auth/user/add", json!({"name": "root", "password": "x"}), Takes::Root),
-        "Auth.UserGet" => ("auth/user/get", json!({"name": "root"}), Takes::Root),
-        "Auth.UserList" => ("auth/user/list", json!({}), Takes::Root),
-        "Auth.UserDelete" => ("auth/user/delete", json!({"name": "no"}), Takes::Root),
-        "Auth.UserChangePassword" => ("auth/user/changepw", json!({"name": "no", "password": "x"}), Takes::Root),
-        "Auth.UserGrantRole" => ("auth/user/grant", json!({"user": "u-both", "role": "both"}), Takes::Root),
-        "Auth.UserRevokeRole" => ("auth/user/revoke", json!({"name": "u-both", "role": "no"}), Takes::Root),
-        "Auth.RoleAdd" => ("auth/role/add", json!({"name": "both"}), Takes::Root),
-        "Auth.RoleGet" => ("auth/role/get", json!({"role": "root"}), Takes::Root),
-        "Auth.RoleList" => ("auth/role/list", json!({}), Takes::Root),
-        "Auth.RoleDelete" => ("auth/role/delete", json!({"role": "no"}), Takes::Root),
-        "Auth.RoleGrantPermission" => {
-            ("auth/role/grant", json!({"name": "no", "perm": {"key": b64("m/")}}), Takes::Root)
-        }
-        "Auth.RoleRevokePermission" => ("auth/role/revoke", json!({"role": "no", "key": b64("m/")}), Takes::Root),
-        "Lock.Lock" => ("lock/lock", json!({"name": b64("m/l"), "lease": "1"}), Takes::BothAll),
-        "Lock.Unlock" => ("lock/unlock", json!({"key": b64("m/l/1")}), Takes::WriteAll),
-        "Election.Campaign" => ("election/campaign", json!({"name": b64("m/e"), "lease": "1"}), Takes::BothAll),
-        "Election.Proclaim" => ("election/proclaim", claim(), Takes::BothAll),
-        "Election.Leader" => ("election/leader", json!({"name": b64("m/e")}), Takes::ReadAll),
-        "Election.Resign" => ("election/resign", claim(), Takes::BothAll),
-        "Watch.Watch" => {
-            ("watch", json!({"create_request": {"key": b64("m/"), "range_end": b64("m0")}}), Takes::ReadAll)
-        }
-        "Lease.LeaseKeepAlive" => ("lease/keepalive", json!({"ID": "119"}), Takes::WriteAll),
-        "Election.Observe" => ("election/observe", json!({"name": b64("m/e")}), Takes::ReadAll),
+        LAST => ("auth/disable", json!({})),
+        "Auth.AuthStatus" => ("auth/status", json!({})),
+        "Auth.Authenticate" => ("auth/authenticate", json!({"name": "root", "password": "rootpw"})),
+        "Auth.UserAdd" => ("auth/user/add", json!({"name": "root", "password": "x"})),
+        "Auth.UserGet" => ("auth/user/get", json!({"name": "root"})),
+        "Auth.UserList" => ("auth/user/list", json!({})),
+        "Auth.UserDelete" => ("auth/user/delete", json!({"name": "no"})),
+        "Auth.UserChangePassword" => ("auth/user/changepw", json!({"name": "no", "password": "x"})),
+        "Auth.UserGrantRole" => ("auth/user/grant", json!({"user": "u-both", "role": "both"})),
+        "Auth.UserRevokeRole" => ("auth/user/revoke", json!({"name": "u-both", "role": "no"})),
+        "Auth.RoleAdd" => ("auth/role/add", json!({"name": "both"})),
+        "Auth.RoleGet" => ("auth/role/get", json!({"role": "root"})),
+        "Auth.RoleList" => ("auth/role/list", json!({})),
+        "Auth.RoleDelete" => ("auth/role/delete", json!({"role": "no"})),
+        "Auth.RoleGrantPermission" => ("auth/role/grant", json!({"name": "no", "perm": {"key": b64("m/")}})),
+        "Auth.RoleRevokePermission" => ("auth/role/revoke", json!({"role": "no", "key": b64("m/")})),
+        "Lock.Lock" => ("lock/lock", json!({"name": b64("m/l"), "lease": "1"})),
+        "Lock.Unlock" => ("lock/unlock", json!({"key": b64("m/l/1")})),
+        "Election.Campaign" => ("election/campaign", json!({"name": b64("m/e"), "lease": "1"})),
+        "Election.Proclaim" => ("election/proclaim", claim()),
+        "Election.Leader" => ("election/leader", json!({"name": b64("m/e")})),
+        "Election.Resign" => ("election/resign", claim()),
+        "Watch.Watch" => ("watch", json!({"create_request": {"key": b64("m/"), "range_end": b64("m0")}})),
+        "Lease.LeaseKeepAlive" => ("lease/keepalive", json!({"ID": "119"})),
+        "Election.Observe" => ("election/observe", json!({"name": b64("m/e")})),
         unknown => panic!("no row says who may call {unknown}"),
     }
 }
 
-/// Without a path on the gateway, or a way to be refused: its rows are in `api::access`, against the same descriptors.
+/// Methods without a path on the gateway.
 pub(crate) const GRPC_ONLY: &[&str] = &["KV.RangeStream", "Health.Check", "Health.Watch"];
 
 /// `Service.Method`, as the protos have them.
@@ -403,25 +384,46 @@ const SILENCE: Duration = Duration::from_secs(2);
 const REFUSALS: [&str; 5] =
     ["permission denied", "user name is empty", "invalid auth token", "authentication failed", "auth store is old"];
 
+/// Calls one of `GRPC_ONLY`. The health service reads the key as a service's name.
+async fn try_grpc(door: &Door, who: &Who, method: &str) -> &'static str {
+    let package = if method.starts_with("Health") { "grpc.health.v1" } else { "etcdserverpb" };
+    let mut request = tonic::Request::new(RangeRequest { key: "m/key".into(), ..Default::default() });
+    *request.metadata_mut() = tonic::metadata::MetadataMap::from_headers(
+        who.sign(door.http.get(&door.url)).build().unwrap().headers().clone(),
+    );
+    let mut client = tonic::client::Grpc::new(Etcd::at(door.url.strip_prefix("http://").unwrap()).await.0);
+    client.ready().await.unwrap();
+    let path = format!("/{package}.{}", method.replace('.', "/")).parse().unwrap();
+    let first = async {
+        client
+            .server_streaming(request, path, tonic_prost::ProstCodec::<_, ()>::default())
+            .await?
+            .into_inner()
+            .message()
+            .await
+    };
+    match first.await.map_err(|status| status.code()) {
+        Ok(_) | Err(tonic::Code::NotFound) => "yes",
+        Err(tonic::Code::PermissionDenied) => "-",
+        Err(_) => "401",
+    }
+}
+
 /// What is wrong with the cells of a method.
 async fn row(door: &Door, principals: &[Principal], method: &str) -> Vec<String> {
-    let (path, body, takes) = etcd(method);
+    let (path, body) = etcd(method);
     let mut wrong = Vec::new();
     for principal in principals {
         if method.starts_with("Lease.") {
             hang(door, &Who::Basic("root", "rootpw")).await;
         }
         let refused = refusal(door, &principal.who, path, &body).await;
-        let fine = if takes == Takes::Nothing || principal.is_somebody && principal.has(takes) {
-            refused.is_none()
-        } else if principal.is_somebody {
-            refused.as_deref() == Some("permission denied")
-        } else {
-            refused.as_deref().is_some_and(|refused| refused != "permission denied")
+        let found = match refused.as_deref() {
+            None => "yes",
+            Some("permission denied") => "-",
+            Some(_) => "401",
         };
-        if !fine {
-            wrong.push(format!("{method} by {}: {refused:?}, takes {takes:?}", principal.name));
-        }
+        wrong.extend(principal.check_cell(method, found));
     }
     wrong
 }
@@ -437,11 +439,16 @@ async fn every_method_of_etcds_against_everybody() {
     for method in methods.iter().filter(|method| **method != LAST && !GRPC_ONLY.contains(&method.as_str())) {
         wrong.extend(row(&door, &principals, method).await);
     }
+    for method in GRPC_ONLY {
+        for principal in &principals {
+            wrong.extend(principal.check_cell(method, try_grpc(&door, &principal.who, method).await));
+        }
+    }
     let both = Who::Basic("u-both", "pw");
     // One's own record, and one's own role, may be seen.
     door.call(&both, "auth/user/get", json!({"name": "u-both"})).await;
     door.call(&both, "auth/role/get", json!({"role": "both"})).await;
-    assert!(methods.contains(LAST) && principals.last().is_some_and(|last| last.is_root));
+    assert!(methods.contains(LAST) && principals.last().is_some_and(|last| last.kind == "root"));
     wrong.extend(row(&door, &principals, LAST).await);
     assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
     assert_eq!(refusal(&door, &Who::Nobody, "kv/range", &json!({"key": b64("m/key")})).await, None);

@@ -3,7 +3,9 @@
 //! what: `audit`.
 
 mod accounts;
+mod administration;
 mod audit;
+mod claims;
 mod cli;
 mod flood;
 pub(crate) mod matrix;

@@ -16,6 +16,8 @@ pub(super) async fn drive(run: &mut Run) {
     run.drive("authCheck", "/v1/auth/check", JSON, r#"{"action":"lock","locks":"deploy"}"#, 200).await;
     run.drive("authCheck", "/v1/auth/check", JSON, r#"{"action":"admin","user":"no"}"#, 404).await;
     run.drive("authCheck", "/v1/auth/check", JSON, r#"{"action":"fly"}"#, 400).await;
+    run.drive("authWho", "/v1/auth/who", JSON, r#"{"action":"read","prefix":"a"}"#, 200).await;
+    run.drive("authOidc", "/v1/auth/oidc", JSON, "{}", 409).await;
     roles(run).await;
     users(run).await;
     tokens(run).await;
@@ -29,9 +31,15 @@ pub(super) async fn drive(run: &mut Run) {
     let cookie = cookie.split(';').next().expect("a pair");
     let shown: Headers<'_> = &[("cookie", cookie)];
     let found = run.drive("authWhoami", "/v1/auth/whoami", shown, "", 200).await.json();
-    assert_eq!(found, json!({"user": "root", "roles": ["root"], "via": "cookie", "namespace": "default"}));
+    assert_eq!(
+        found,
+        json!({"user": "root", "roles": ["root"], "via": "cookie", "namespace": "default",
+            "user_namespace": "default", "rules": [{"actions": ["admin"]}]})
+    );
     run.drive("userPatch", "/v1/users/root", ROOT, r#"{"roles":[]}"#, 409).await;
     run.drive("userDelete", "/v1/users/root", ROOT, "", 409).await;
+    run.drive("lockAcquire", "/v1/locks/roots", ROOT, "", 200).await;
+    run.drive("userGet", "/v1/users/root?details", ROOT, "", 200).await;
     run.drive("authLogout", "/v1/auth/logout", shown, "", 200).await;
     run.drive("authWhoami", "/v1/auth/whoami", shown, "", 401).await;
     run.drive("authPut", "/v1/auth", ROOT, r#"{"enabled":false}"#, 200).await;
@@ -52,9 +60,12 @@ async fn roles(run: &mut Run) {
     run.drive("rolePut", "/v1/roles/app", JSON, rules, 200).await;
     run.drive("rolePut", "/v1/roles/all", JSON, rules, 201).await;
     run.drive("rolePut", "/v1/roles/backup", JSON, rules, 409).await;
+    run.drive("rolePatch", "/v1/roles/app", JSON, r#"{"grant":[{"actions":["take"],"locks":"d"}]}"#, 200).await;
+    run.drive("rolePatch", "/v1/roles/app", JSON, r#"{"name":"all"}"#, 409).await;
+    run.drive("rolePatch", "/v1/roles/no", JSON, r#"{"name":"x"}"#, 404).await;
     let list = run.drive("roleList", "/v1/roles", NO_HEADERS, "", 200).await.json();
     let names: Vec<_> = list["roles"].as_array().into_iter().flatten().map(|role| role["name"].clone()).collect();
-    assert_eq!(json!(names), json!(["all", "app", "backup", "operator", "reader", "root"]));
+    assert_eq!(json!(names), json!(["all", "app", "backup", "on-call", "operator", "reader", "root"]));
     run.drive("roleDelete", "/v1/roles/all", NO_HEADERS, "", 200).await;
     run.drive("roleDelete", "/v1/roles/all", NO_HEADERS, "", 404).await;
     run.drive("roleDelete", "/v1/roles/reader", NO_HEADERS, "", 409).await;
@@ -86,6 +97,7 @@ async fn tokens(run: &mut Run) {
     run.drive("tokenAdd", "/v1/tokens", JSON, ci, 409).await;
     run.drive("tokenAdd", "/v1/tokens", JSON, r#"{"name":"x","user":"no"}"#, 404).await;
     run.drive("tokenAdd", "/v1/tokens", JSON, r#"{"name":"x"}"#, 400).await;
+    run.drive("userGet", "/v1/users/ci?details", NO_HEADERS, "", 200).await;
     run.drive("tokenList", "/v1/tokens", NO_HEADERS, "", 200).await;
     let at = made.header("location").expect("a path").to_owned();
     run.drive("tokenDelete", &at, NO_HEADERS, "", 200).await;

@@ -250,6 +250,11 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
             Err(error) if error.kind() == Failed::Unavailable && !held.is_over(plan) => {
                 tokio::time::sleep(plan.ttl / 10).await;
             }
+            Err(error) if error.kind() == Failed::Denied => {
+                // The owner of a lease may still end it. If that fails too, its TTL does.
+                client.send(&Request::new(Method::Delete, format!("/v1/leases/{}", held.claim.lease))).await.ok();
+                return Err(error.into());
+            }
             Err(error) => return Err(error.into()),
         }
     }

@@ -2,13 +2,15 @@
 
 use super::members::{Found, Known, Place, View, unless_denied, view};
 use super::page::Page;
+use crate::cli::commands::listing::{items, text};
+use crate::cli::commands::rights::ask_who;
 use crate::cli::exit::CliError;
 use crate::cli::session::Session;
 use crate::client::{Endpoint, Error, Method, Request};
 use crate::env::{host_time, parse_moment};
 use futures_util::future::{join, join_all};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,6 +24,8 @@ pub(super) struct Examined {
     /// Endpoints of whom nobody knows which members they are.
     pub(super) silent: Vec<(String, String)>,
     pub(super) has_authentication: bool,
+    /// Users, and claims of the identity provider, that have the ready role `operator`.
+    pub(super) operators: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -130,7 +134,21 @@ pub(super) async fn look(session: &Session, found: Found) -> Result<Examined, Cl
         member.lag_later = lag.and_then(|known| known.lag_entries);
     }
     let has_authentication = has_authentication(session, answering()).await;
-    Ok(Examined { view: first, members, silent, has_authentication })
+    let leader = places.iter().find(|place| has_authentication && later.leader.as_ref() == Some(&place.member.name));
+    let operators = match leader.and_then(|place| place.endpoint.as_ref().ok()) {
+        Some(endpoint) => list_operators(session, endpoint).await,
+        None => Vec::new(),
+    };
+    Ok(Examined { view: first, members, silent, has_authentication, operators })
+}
+
+/// Returns nobody if the member is too old to tell.
+async fn list_operators(session: &Session, endpoint: &Endpoint) -> Vec<String> {
+    let request = ask_who(&json!({"action": "operate"})).with("ns", "default");
+    let found: Value =
+        session.client.send_to(endpoint, &request).await.and_then(|answer| answer.json()).unwrap_or_default();
+    let grants = items(&found["grants"]).iter().filter(|grant| grant["role"] == "operator");
+    grants.flat_map(|grant| [&grant["users"], &grant["oidc_claims"]]).flat_map(items).map(text).collect()
 }
 
 async fn member(session: &Session, place: &Place) -> Result<Member, CliError> {

@@ -14,6 +14,10 @@ pub(super) fn user(name: &str, user: &User) -> u128 {
     roles.iter().fold(part, |part, role| part.field(role.as_bytes())).finish()
 }
 
+pub(super) fn login(user: &str, at_ms: u64) -> u128 {
+    Part::new(Kind::Login).field(user.as_bytes()).number(at_ms.cast_signed()).finish()
+}
+
 pub(super) fn role(name: &str, permissions: &[Permission]) -> u128 {
     let part = Part::new(Kind::Role).field(name.as_bytes());
     let permission = |part: Part, Permission { range, access }: &Permission| {

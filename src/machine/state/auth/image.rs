@@ -7,6 +7,7 @@
 use super::hashes;
 use super::{AuthState, FIRST_REVISION, Key, Token, User, permission_bytes};
 use crate::machine::state::hash::Sum;
+use crate::model::auth::ON_CALL;
 use crate::model::{PasswordHash, Permission, ROOT, ReadyRole, TokenHash};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -44,6 +45,10 @@ pub(in crate::machine) enum PortableAuth {
         ends_ms: Option<u64>,
         used_ms: Option<u64>,
     },
+    Login {
+        user: Arc<str>,
+        at_ms: u64,
+    },
 }
 
 impl PortableAuth {
@@ -52,7 +57,7 @@ impl PortableAuth {
             Self::Settings { .. } => 0,
             Self::Role { name, permissions } => name.len() + permissions.iter().map(permission_bytes).sum::<usize>(),
             Self::User { name, roles, .. } => name.len() + roles.iter().map(|role| role.len()).sum::<usize>(),
-            Self::Token { user, .. } => user.len(),
+            Self::Token { user, .. } | Self::Login { user, .. } => user.len(),
             Self::Key { name, user, .. } => name.len() + user.len(),
         }
     }
@@ -79,7 +84,8 @@ impl AuthState {
             let Key { name, user, revision, created_ms, ends_ms, used_ms } = Key::clone(key);
             PortableAuth::Key { hash: *hash, name, user, revision, created_ms, ends_ms, used_ms }
         });
-        settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys)
+        let logins = self.logins.iter().map(|(user, at_ms)| PortableAuth::Login { user: user.clone(), at_ms: *at_ms });
+        settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys).chain(logins)
     }
 
     /// Takes an entry of an image; `Err` says what does not fit.
@@ -99,7 +105,7 @@ impl AuthState {
                 self.put_role(name, permissions, sum);
             }
             PortableAuth::User { name, password, roles, since } => {
-                let is_there = |role: &Arc<str>| **role == *ROOT || ReadyRole::named(role).is_some();
+                let is_there = |role: &Arc<str>| [ROOT, ON_CALL].contains(&&**role) || ReadyRole::named(role).is_some();
                 let known = roles.iter().all(|role| is_there(role) || self.roles.contains_key(role));
                 if self.users.contains_key(&name) || !known || !roles.is_sorted() || since > self.revision {
                     return Err("a user twice, of the future, or with a role that does not exist");
@@ -118,6 +124,12 @@ impl AuthState {
                 }
                 self.put_key(hash, Key { name, user, revision, created_ms, ends_ms, used_ms }, sum);
             }
+            PortableAuth::Login { user, at_ms } => {
+                if self.logins.contains_key(&user) || !self.users.contains_key(&user) {
+                    return Err("a last log-in twice, or of no user");
+                }
+                self.put_login(user, at_ms, sum);
+            }
         }
         Ok(())
     }
@@ -131,6 +143,7 @@ impl AuthState {
         self.users.iter().for_each(|(name, user)| sum.add(hashes::user(name, user)));
         self.tokens.iter().for_each(|(hash, token)| sum.add(hashes::token(hash, token)));
         self.keys.iter().for_each(|(hash, key)| sum.add(hashes::key(hash, key)));
+        self.logins.iter().for_each(|(user, at_ms)| sum.add(hashes::login(user, *at_ms)));
         sum
     }
 }

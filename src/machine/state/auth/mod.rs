@@ -14,8 +14,9 @@ pub(in crate::machine) use image::PortableAuth;
 pub(crate) use keys::Key;
 
 use super::hash::Sum;
-use super::numbers::{Numbers, OWNERS_FEATURE_LEVEL};
-use crate::model::key::COMPACT_KEY;
+use super::numbers::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
+use crate::model::auth::ON_CALL;
+use crate::model::key::{COMPACT_KEY, union};
 use crate::model::{AuthCommand, AuthRefusal, KeyRange, PasswordHash, Permission, ROOT, ReadyRole, TokenHash, limits};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
@@ -40,6 +41,8 @@ pub(crate) struct AuthState {
     of_users: OrdSet<(Arc<str>, u64, TokenHash)>,
     /// Named tokens.
     keys: OrdMap<TokenHash, Arc<Key>>,
+    /// When each user last authenticated, in log time.
+    logins: OrdMap<Arc<str>, u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,13 +60,15 @@ pub(crate) struct Role {
     /// What they come to.
     reads: Vec<KeyRange>,
     writes: Vec<KeyRange>,
+    takes: Vec<KeyRange>,
 }
 
 impl Role {
     fn new(permissions: Vec<Permission>) -> Self {
         let reads = merged(permissions.iter().filter(|one| one.access.reads()));
         let writes = merged(permissions.iter().filter(|one| one.access.writes()));
-        Self { permissions, reads, writes }
+        let takes = union(&permissions.iter().filter_map(Permission::to_take_range).collect::<Vec<_>>());
+        Self { permissions, reads, writes, takes }
     }
 }
 
@@ -87,6 +92,7 @@ impl Default for AuthState {
             ends: OrdSet::new(),
             of_users: OrdSet::new(),
             keys: OrdMap::new(),
+            logins: OrdMap::new(),
         }
     }
 }
@@ -119,6 +125,19 @@ impl AuthState {
         ReadyRole::named(name).filter(|_| !self.roles.contains_key(name))
     }
 
+    /// Whether this is the ready role `on-call`, and not a store's own role of that name.
+    pub(crate) fn is_ready_on_call(&self, name: &str, feature_level: u32) -> bool {
+        name == ON_CALL && feature_level >= FEATURE_LEVEL_0_3 && !self.roles.contains_key(name)
+    }
+
+    pub(crate) fn list_holders(&self, role: &str) -> impl Iterator<Item = &Arc<str>> {
+        self.users.iter().filter(move |(_, user)| user.position(role).is_ok()).map(|(name, _)| name)
+    }
+
+    pub(crate) fn last_login_ms(&self, user: &str) -> Option<u64> {
+        self.logins.get(user).copied()
+    }
+
     pub(crate) fn users(&self) -> impl Iterator<Item = &Arc<str>> {
         self.users.keys()
     }
@@ -149,13 +168,24 @@ impl AuthState {
         covered(range, || self.roles_of(user).map(|role| &role.writes[..]))
     }
 
+    pub(crate) fn lets_take(&self, user: &User, range: &KeyRange) -> bool {
+        covered(range, || self.roles_of(user).map(|role| &role.takes[..]))
+    }
+
+    pub(crate) fn lets_take_any(&self, user: &User) -> bool {
+        self.roles_of(user).any(|role| !role.takes.is_empty())
+    }
+
+    pub(crate) fn lets_write_all(&self, user: &User) -> bool {
+        // etcd's clients name all keys as those from "\0" on.
+        self.lets_write(user, &KeyRange { start: "\0".into(), end: None })
+    }
+
     /// Whether a user may write every key, or has the right to compact. A rule for a prefix of `COMPACT_KEY` does not
     /// give that right, because such rules are meant for locks.
     pub(crate) fn lets_compact(&self, user: &User) -> bool {
         let is_compact_rule = |rule: &Permission| rule.access.writes() && rule.range == KeyRange::key(COMPACT_KEY);
-        // etcd's clients name all keys as those from "\0" on.
-        self.lets_write(user, &KeyRange { start: "\0".into(), end: None })
-            || self.roles_of(user).flat_map(|role| &role.permissions).any(is_compact_rule)
+        self.lets_write_all(user) || self.roles_of(user).flat_map(|role| &role.permissions).any(is_compact_rule)
     }
 }
 
@@ -182,7 +212,20 @@ fn too_many(what: impl Into<String>, of: &str, limit: usize) -> AuthRefusal {
 impl AuthState {
     pub(crate) fn change(&mut self, command: &AuthCommand, numbers: Numbers, sum: &mut Sum) -> Result<(), AuthRefusal> {
         let (now_ms, has_ready) = (numbers.now_ms, numbers.feature_level >= OWNERS_FEATURE_LEVEL);
+        let is_level_4 = numbers.feature_level >= FEATURE_LEVEL_0_3;
+        let is_on_call = |role: &str| self.is_ready_on_call(role, numbers.feature_level);
         match command {
+            guard if is_level_4 && guard.is_revision_guard() => {
+                if *guard == AuthCommand::expect_revision(self.revision) {
+                    Ok(())
+                } else {
+                    Err(AuthRefusal::OldRevision)
+                }
+            }
+            // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the ready role's users.
+            AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_holders(name).next().is_some() => {
+                Err(AuthRefusal::ReadyRole(name.clone()))
+            }
             AuthCommand::RoleAdd { name: role }
             | AuthCommand::RoleDelete { name: role }
             | AuthCommand::RoleGrant { role, .. }
@@ -199,14 +242,23 @@ impl AuthState {
             AuthCommand::UserAdd { name, password } => self.add_user(name, password.as_ref(), sum),
             AuthCommand::UserDelete { name } => self.delete_user(name, sum),
             AuthCommand::UserPassword { name, password } => self.change_password(name, password, sum),
-            AuthCommand::UserGrant { user, role } => self.grant_role(user, role, has_ready, sum),
+            AuthCommand::UserGrant { user, role } => {
+                let is_ready = role == ROOT || is_on_call(role) || (has_ready && self.ready_role(role).is_some());
+                self.grant_role(user, role, is_ready, sum)
+            }
             AuthCommand::UserRevoke { user, role } => self.revoke_role(user, role, sum),
             AuthCommand::RoleAdd { name } => self.add_role(name, sum),
             AuthCommand::RoleDelete { name } => self.delete_role(name, sum),
             AuthCommand::RoleGrant { role, permission } => self.grant_permission(role, permission, sum),
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
-                self.issue((*hash, *ttl_ms), (user, *since), now_ms, sum)
+                if !(is_level_4 && hash.is_blank()) {
+                    self.issue((*hash, *ttl_ms), (user, *since), now_ms, sum)?;
+                }
+                if is_level_4 && let Some(user) = self.name_of(user) {
+                    self.put_login(user, now_ms, sum);
+                }
+                Ok(())
             }
             AuthCommand::TokensRenew { hashes } => {
                 hashes.iter().for_each(|hash| {
@@ -292,6 +344,9 @@ impl AuthState {
         self.known(name)?;
         self.advance(sum);
         self.drop_tokens_of(name, sum);
+        if let Some(at_ms) = self.logins.remove(name) {
+            sum.remove(hashes::login(name, at_ms));
+        }
         if let Some(old) = self.users.remove(name) {
             sum.remove(hashes::user(name, &old));
         }
@@ -308,9 +363,9 @@ impl AuthState {
         Ok(())
     }
 
-    fn grant_role(&mut self, name: &str, role: &str, has_ready: bool, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn grant_role(&mut self, name: &str, role: &str, is_ready: bool, sum: &mut Sum) -> Result<(), AuthRefusal> {
         let mut user = self.known(name)?;
-        if role != ROOT && !(has_ready && self.ready_role(role).is_some()) {
+        if !is_ready {
             self.known_role(role)?;
         }
         let Err(at) = user.position(role) else { return Ok(()) };
@@ -395,6 +450,13 @@ impl AuthState {
         sum.add(hashes::user(&name, &user));
         if let Some(old) = self.users.insert(name.clone(), Arc::new(user)) {
             sum.remove(hashes::user(&name, &old));
+        }
+    }
+
+    fn put_login(&mut self, user: Arc<str>, at_ms: u64, sum: &mut Sum) {
+        sum.add(hashes::login(&user, at_ms));
+        if let Some(old) = self.logins.insert(user.clone(), at_ms) {
+            sum.remove(hashes::login(&user, old));
         }
     }
 

@@ -5,6 +5,7 @@
 //! secret, and none without one; times are compared with the wall clock here, and must be numbers.
 
 mod crypto;
+pub(crate) mod device;
 mod own;
 mod provider;
 mod rules;

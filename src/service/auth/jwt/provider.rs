@@ -3,14 +3,16 @@
 //! Invariants: its keys are the ones that were looked up last; a provider that does not answer takes nobody's away. A
 //! token by a key that is not known has them looked up, and waits for that.
 
+use super::device::Relay;
 use super::{Bearer, Rules, crypto, end_ms, unacceptable};
+use crate::model::reserved::SEPARATOR;
 use crate::model::{AuthRefusal, Caller, limits};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
 use serde_json::{Map, Value};
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
@@ -80,13 +82,19 @@ pub struct Provider {
     /// Told anew after every look, also one that failed.
     keys: watch::Sender<ProviderKeys>,
     wanted: Notify,
+    pub(super) relay: OnceLock<Box<dyn Relay>>,
 }
 
 impl Provider {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         crypto::install();
-        Self { settings, keys: watch::channel(ProviderKeys::default()).0, wanted: Notify::new() }
+        Self {
+            settings,
+            keys: watch::channel(ProviderKeys::default()).0,
+            wanted: Notify::new(),
+            relay: OnceLock::new(),
+        }
     }
 
     #[must_use]
@@ -160,8 +168,9 @@ impl Provider {
 
     fn roles(&self, claims: &Map<String, Value>) -> Result<Vec<String>, AuthRefusal> {
         let roles = self.settings.rules.roles(claims);
-        if roles.len() > ROLES_MAX {
-            return unacceptable(format!("its claims give {} roles, of at most {ROLES_MAX}", roles.len()));
+        let count = roles.iter().filter(|role| !role.contains(SEPARATOR)).count();
+        if count > ROLES_MAX {
+            return unacceptable(format!("its claims give {count} roles, of at most {ROLES_MAX}"));
         }
         Ok(roles)
     }

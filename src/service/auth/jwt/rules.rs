@@ -1,5 +1,6 @@
 //! Which roles somebody has by what their provider says of them.
 
+use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{ROOT, limits};
 use serde_json::{Map, Value};
 use std::str::FromStr;
@@ -13,7 +14,8 @@ pub struct Rules(Vec<Rule>);
 struct Rule {
     claim: String,
     value: Pattern,
-    role: Pattern,
+    /// The role as it is written. `ROLE@NAMESPACE` has a second entry, for the role in that namespace.
+    roles: Vec<Pattern>,
 }
 
 /// Text with one `*` at most.
@@ -51,6 +53,14 @@ impl Pattern {
         }
     }
 
+    /// Fills in the `*` of a role. A claim's text can neither make that `root` nor add a namespace to it.
+    fn name_role(&self, matched: &str) -> Option<String> {
+        let role = self.with(matched);
+        let is_literal = self.after.is_none() || self.before.contains(SEPARATOR);
+        let is_safe = !matched.contains(SEPARATOR) && (is_literal || role.split(SEPARATOR).next() != Some(ROOT));
+        (is_safe && (1..=limits::AUTH_NAME_BYTES_MAX).contains(&role.len())).then_some(role)
+    }
+
     fn with(&self, matched: &str) -> String {
         self.after.as_ref().map_or_else(|| self.before.clone(), |after| format!("{}{matched}{after}", self.before))
     }
@@ -69,11 +79,13 @@ impl FromStr for Rules {
             }) else {
                 return Err(RulesError::Form(rule.to_owned()));
             };
+            let in_namespace = role.trim().rsplit_once('@').map(|(role, namespace)| qualify_name(role, namespace));
             let (value, role) = (Pattern::new(value.trim())?, Pattern::new(role.trim())?);
             if role.after.is_some() && value.after.is_none() {
                 return Err(RulesError::NothingToStandFor(rule.to_owned()));
             }
-            Ok(Rule { claim: claim.trim().to_owned(), value, role })
+            let roles = [role].into_iter().chain(in_namespace.as_deref().map(Pattern::new).transpose()?).collect();
+            Ok(Rule { claim: claim.trim().to_owned(), value, roles })
         });
         parsed.collect::<Result<_, _>>().map(Self)
     }
@@ -83,16 +95,37 @@ impl Rules {
     /// In order, each once. Who may do everything is said by name, never by what a `*` stands for.
     pub(super) fn roles(&self, claims: &Map<String, Value>) -> Vec<String> {
         let mut roles = Vec::new();
-        for Rule { claim, value, role } in &self.0 {
-            let matched = values(claims, claim).into_iter().filter_map(|text| value.matched(text));
-            let named = matched.map(|matched| role.with(matched)).filter(|named| {
-                (1..=limits::AUTH_NAME_BYTES_MAX).contains(&named.len()) && (role.after.is_none() || *named != ROOT)
-            });
-            roles.extend(named);
+        for rule in &self.0 {
+            for matched in values(claims, &rule.claim).into_iter().filter_map(|text| rule.value.matched(text)) {
+                roles.extend(rule.roles.iter().filter_map(|role| role.name_role(matched)));
+            }
         }
         roles.sort();
         roles.dedup();
         roles
+    }
+
+    /// The claims that give a role, as `CLAIM=VALUE`.
+    pub(in crate::service::auth) fn list_claims_for(&self, role: &str) -> Vec<String> {
+        let describe = |rule: &Rule| {
+            let pattern = rule
+                .roles
+                .iter()
+                .find(|pattern| pattern.matched(role).and_then(|matched| pattern.name_role(matched)).is_some())?;
+            let matched = if pattern.after.is_some() { pattern.matched(role)? } else { "*" };
+            Some(format!("{}={}", rule.claim, rule.value.with(matched)))
+        };
+        self.0.iter().filter_map(describe).collect()
+    }
+
+    /// Whether rules, or roles, seem to be separated by commas. A value may contain commas, so this is no error.
+    pub(crate) fn has_stray_comma(&self) -> bool {
+        self.0.iter().any(|Rule { value, roles, .. }| {
+            let value = value.with("*");
+            let next_rule = value.split_once(':').and_then(|(_, rest)| rest.split_once(','));
+            next_rule.is_some_and(|(_, rule)| rule.contains('='))
+                || roles.iter().any(|role| role.with("").contains(','))
+        })
     }
 }
 
@@ -146,5 +179,22 @@ mod tests {
         for wrong in ["groups", "groups=x", "=x:y", "groups=:y", "groups=x:", "a=*b*:x", "a=b:*", "a=b:x; c"] {
             assert!(wrong.parse::<Rules>().is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn only_a_rule_can_name_a_namespace_or_its_root() {
+        let rules: Rules = "groups=any-*:*; groups=b-*:*@team-b; groups=own-*:root@*".parse().unwrap();
+        let given = |group: &str| {
+            let roles = rules.roles(serde_json::json!({"groups": [group]}).as_object().unwrap());
+            roles.into_iter().find(|role| role.contains(SEPARATOR))
+        };
+        assert_eq!(given("b-dev"), Some(qualify_name("dev", "team-b")));
+        assert_eq!(given("own-team-c"), Some(qualify_name("root", "team-c")));
+        for group in ["any-root@team-b", "any-dev\0team-b", "b-root"] {
+            assert_eq!(given(group), None, "{group}");
+        }
+        assert_eq!(rules.list_claims_for(&qualify_name("root", "team-b")), ["groups=own-team-b"]);
+        assert_eq!(rules.list_claims_for("dev"), ["groups=any-dev"]);
+        assert!(rules.list_claims_for("root").is_empty());
     }
 }

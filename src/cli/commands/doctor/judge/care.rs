@@ -102,6 +102,12 @@ pub(super) fn access(examined: &Examined) -> Vec<Finding> {
         let finding = Finding::new(Level::Soon, "authentication", problem).of(open).advice(advice);
         findings.push(finding.command("tenure auth enable"));
     }
+    if !examined.operators.is_empty() {
+        let problem = format!("the role operator amounts to root, and is given to {}", and(&examined.operators));
+        let advice =
+            "an operator can add a member and take over there; give the role on-call to those who need not add members";
+        findings.push(Finding::new(Level::Note, "operators", problem).advice(advice).command("tenure user show NAME"));
+    }
     if !plain.is_empty() {
         let problem = format!("clients send passwords and tokens to {} in the clear", and(&plain));
         let advice = "give these members a certificate; with `--tls-mode allow` clients can move over one by one";

@@ -61,7 +61,7 @@ fn cluster(count: usize) -> Examined {
         Member { known, lag_later: Some(5), own: Some(own(&name, at == 1)), silence: String::new() }
     };
     let members = (1..=count).map(member).collect();
-    Examined { view: View::default(), members, silent: Vec::new(), has_authentication: true }
+    Examined { operators: Vec::new(), view: View::default(), members, silent: Vec::new(), has_authentication: true }
 }
 
 fn of(examined: &mut Examined, at: usize) -> &mut Own {

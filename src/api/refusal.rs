@@ -1,0 +1,60 @@
+//! Explains a refused request of REST: to the caller by what it may do, and to the audit log by what it was about.
+//!
+//! It must not change a refusal's status or code, or reveal anything but the caller's own rights.
+
+use super::call::Call;
+use super::problem::Problem;
+use super::routes::ROUTES;
+use super::status::Code;
+use super::{receive, rest};
+use serde::Deserialize;
+use std::time::Duration;
+
+const RULES_SHOWN_MAX: usize = 8;
+/// How long a refusal waits for a body that names its target.
+const BODY_WAIT: Duration = Duration::from_secs(1);
+
+/// Leaves other problems as they are.
+pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
+    if let (Some(trail), Some(failure)) = (&call.trail, problem.cause()) {
+        trail.failed(failure);
+    }
+    if problem.code() != Code::Forbidden {
+        return problem;
+    }
+    if let Some(trail) = call.trail.clone()
+        && let Some((kind, name)) = find_target(call).await
+    {
+        trail.note_target(kind, &name);
+    }
+    if call.service.namespace().is_none()
+        && let Some(home) = call.service.find_home(&call.caller).namespace()
+    {
+        return problem.hint(format!("you are a user of the namespace {home}, and this needs a user of the cluster"));
+    }
+    let roles = call.service.list_caller_roles(&call.caller);
+    let mut rules = call.service.list_role_rules(&roles);
+    let shown: Vec<String> = rules.by_ref().take(RULES_SHOWN_MAX).map(|rule| rule.to_string()).collect();
+    let more = if rules.next().is_some() { "; `tenure whoami` lists the rest" } else { "" };
+    if shown.is_empty() {
+        problem.hint("you have no rights here: ask root for a role")
+    } else {
+        problem.hint(format!("your rights: {}{more}", shown.join("; ")))
+    }
+}
+
+/// The collection that a request addresses, and the name in its path or body.
+async fn find_target(call: &mut Call) -> Option<(&'static str, String)> {
+    #[derive(Deserialize)]
+    struct Named {
+        name: String,
+    }
+    let route = &ROUTES[call.operation.index()];
+    let kind =
+        route.path.split('/').find(|part| ["users", "roles", "tokens", "members", "namespaces"].contains(part))?;
+    if route.path.contains('{') {
+        return Some((kind, rest::keys::decode_name(call, "name").ok()?));
+    }
+    let body = tokio::time::timeout(BODY_WAIT, receive::whole(call)).await.ok()?.ok()?;
+    Some((kind, serde_json::from_slice::<Named>(&body).ok()?.name))
+}

@@ -1,0 +1,138 @@
+//! Decides whether a user other than root has one right.
+//!
+//! Invariants: narrow rights count from feature level 4 on; the right to take claims never ends, changes or displaces
+//! another user's claim. It must not know how the user was authenticated.
+
+use crate::machine::state::auth::User;
+use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
+use crate::machine::state::root::Root;
+use crate::model::key::REVISION_KEY;
+use crate::model::{
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LeaseId, Need, Op, PutOp,
+};
+use std::borrow::Cow;
+
+/// A right that is enough for some of the requests that a wider one allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NarrowRight<'a> {
+    /// Stands in for `Need::Administer`.
+    Compact,
+    /// Being this user stands in for `Need::Administer`.
+    OwnPassword(&'a str),
+    /// Stands in for `Need::Operate`.
+    OnCall,
+    /// Stands in for `Need::Write`.
+    Take,
+}
+
+pub(super) struct Rights<'a> {
+    pub(super) root: &'a Root,
+    /// The name under which the user owns leases.
+    pub(super) name: Cow<'a, str>,
+    pub(super) user: Cow<'a, User>,
+}
+
+impl Rights<'_> {
+    pub(super) fn allows(&self, need: &Need, narrow_right: Option<NarrowRight<'_>>) -> bool {
+        self.has_right(need)
+            || narrow_right.is_some_and(|right| self.is_level_4() && self.has_narrow_right(need, right))
+    }
+
+    fn is_level_4(&self) -> bool {
+        self.root.numbers.feature_level >= FEATURE_LEVEL_0_3
+    }
+
+    fn has_right(&self, need: &Need) -> bool {
+        let Self { root, name, user } = self;
+        if user.roles.iter().filter_map(|role| root.auth.ready_role(role)).any(|role| role.allows(need)) {
+            return true;
+        }
+        let reads = |range: &KeyRange| root.auth.lets_read(user, range) || self.can_take(range);
+        let writes = |range: &KeyRange| root.auth.lets_write(user, range);
+        // Nobody but its owner has a right to a lease without keys.
+        let on_lease = |id: LeaseId, may: &dyn Fn(&KeyRange) -> bool| {
+            let mut keys = root.attached.keys(id).peekable();
+            self.owns_lease(id)
+                || (root.leases.owner(id).is_none() || keys.peek().is_some())
+                    && keys.all(|key| may(&KeyRange::key(key.clone())))
+        };
+        match need {
+            Need::Read(range) => reads(range),
+            // Writing this key raises the revision for good. A rule for `_tenure/` is meant for locks, not for that.
+            Need::Write(range) if range.start == REVISION_KEY && self.is_level_4() => {
+                writes(range) && root.auth.lets_write_all(user)
+            }
+            Need::Write(range) => writes(range),
+            Need::Lease(id) => on_lease(*id, &writes),
+            Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads),
+            Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads(&KeyRange::key(key.clone()))),
+            Need::Grant => true,
+            Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => false,
+            Need::User(asked) => asked == name,
+            Need::Role(asked) => user.roles.iter().any(|role| **role == **asked),
+        }
+    }
+
+    fn has_narrow_right(&self, need: &Need, right: NarrowRight<'_>) -> bool {
+        let Root { auth, numbers, .. } = self.root;
+        match (right, need) {
+            (NarrowRight::Compact, Need::Administer) => auth.lets_compact(&self.user),
+            (NarrowRight::OwnPassword(name), Need::Administer) => name == self.name && self.user.password.is_some(),
+            (NarrowRight::OnCall, Need::Operate) => {
+                self.user.roles.iter().any(|role| auth.is_ready_on_call(role, numbers.feature_level))
+            }
+            (NarrowRight::Take, Need::Write(range)) => self.can_take(range),
+            _ => false,
+        }
+    }
+
+    fn can_take(&self, range: &KeyRange) -> bool {
+        self.is_level_4() && self.root.auth.lets_take(&self.user, range)
+    }
+
+    fn owns_lease(&self, id: LeaseId) -> bool {
+        self.root.leases.owner(id).is_some_and(|owner| **owner == *self.name)
+    }
+
+    /// The lease of a key that exists, or 0 if it has none.
+    fn find_lease(&self, key: &[u8]) -> Option<LeaseId> {
+        self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.lease)
+    }
+
+    /// Whether the right to take claims covers an operation that runs only if `guards` hold.
+    pub(super) fn allows_as_own_claim(&self, op: &Op, guards: &[Compare]) -> bool {
+        if !self.root.auth.lets_take_any(&self.user) {
+            return false;
+        }
+        match op {
+            Op::Put(put) => self.can_take(&KeyRange::key(put.key.clone())) && self.is_own_put(put, guards),
+            Op::Delete { range, .. } => range
+                .single_key()
+                .is_some_and(|key| self.can_take(range) && self.find_lease(key).is_none_or(|id| self.owns_lease(id))),
+            _ => false,
+        }
+    }
+
+    fn is_own_put(&self, PutOp { key, lease, .. }: &PutOp, guards: &[Compare]) -> bool {
+        let only_creates = guards.iter().any(|Compare { range, op, target }| {
+            let is_zero = matches!(target, CompareTarget::CreateRevision(0) | CompareTarget::Version(0));
+            is_zero && *op == CompareOp::Equal && range.single_key() == Some(key)
+        });
+        match ClaimName::of_key(ClaimKind::Semaphore, key) {
+            // A lower limit, or more permits for an early claim, would displace other holders.
+            Some(_) if !only_creates => return false,
+            Some((_, None)) => return *lease == LeaseChoice::Detach,
+            _ => {}
+        }
+        let current = self.find_lease(key);
+        let id = match (lease, current) {
+            (LeaseChoice::Attach(id), _) => *id,
+            (LeaseChoice::Keep | LeaseChoice::KeepOfExisting, Some(id)) => id,
+            _ => return false,
+        };
+        // A lease that is missing is granted by this transaction, or else the put fails.
+        let is_own = self.owns_lease(id) || (current.is_none() && !self.root.leases.contains(id));
+        is_own && current.is_none_or(|current| current == id) && key.ends_with(format!("/{id:x}").as_bytes())
+    }
+}

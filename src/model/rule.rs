@@ -1,0 +1,156 @@
+//! Rules as people write them ("take the locks `deploy*`"), and the permissions on key ranges that store them.
+//!
+//! Invariant: the rules that `list_rules` returns are stored as the same permissions again. It must not know JSON.
+
+use super::key::prefix_end;
+use super::{Access, ClaimKind, ClaimName, KeyRange, Permission};
+use bytes::Bytes;
+use std::fmt;
+
+pub(crate) const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
+/// A permission to read keys behind this prefix stands for the right to take claims on those keys.
+const TAKE_PREFIX: &[u8] = b"_tenure/take/";
+
+/// What a rule applies to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Target {
+    Keys(KeyRange),
+    /// `pattern` is a name, or the beginning of names followed by `*`.
+    Claims {
+        kind: ClaimKind,
+        pattern: String,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Access(Access),
+    /// See all claims, and make and end one's own.
+    Take,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Rule {
+    On {
+        action: Action,
+        target: Target,
+    },
+    /// The action of a ready role that is not about keys, such as `backup`.
+    Global(&'static str),
+}
+
+impl Target {
+    pub(crate) fn to_ranges(&self) -> Vec<KeyRange> {
+        let (kind, pattern) = match self {
+            Self::Keys(range) => return vec![range.clone()],
+            Self::Claims { kind, pattern } => (*kind, pattern),
+        };
+        if let Some(beginning) = pattern.strip_suffix('*') {
+            return vec![KeyRange::prefix(ClaimName::new(kind, beginning).base())];
+        }
+        let name = ClaimName::new(kind, pattern);
+        // A semaphore's limit has a key of its own.
+        let limit = (kind == ClaimKind::Semaphore).then(|| KeyRange::key(name.base()));
+        limit.into_iter().chain([name.claims()]).collect()
+    }
+
+    /// The claims that a range starts in, or else the range itself.
+    pub(crate) fn from_range(range: &KeyRange) -> Self {
+        let found = CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::of_key(kind, &range.start));
+        let Some((ClaimName { kind, name }, claim)) = found else { return Self::Keys(range.clone()) };
+        let is_one = claim.is_some() || range.single_key().is_some();
+        Self::Claims { kind, pattern: if is_one { name } else { format!("{name}*") } }
+    }
+}
+
+impl Action {
+    pub(crate) fn to_permissions(self, target: &Target) -> Vec<Permission> {
+        let shift = |key: &Bytes| Bytes::from([TAKE_PREFIX, key].concat());
+        let store = |range: KeyRange| match self {
+            Self::Access(access) => Permission { range, access },
+            Self::Take => {
+                let end = range.end.as_ref().map(shift).or_else(|| prefix_end(TAKE_PREFIX));
+                Permission { range: KeyRange { start: shift(&range.start), end }, access: Access::Read }
+            }
+        };
+        target.to_ranges().into_iter().map(store).collect()
+    }
+}
+
+impl Permission {
+    /// The keys on which this permission lets a user take claims.
+    pub(crate) fn to_take_range(&self) -> Option<KeyRange> {
+        let unshift = |key: &Bytes| key.strip_prefix(TAKE_PREFIX).map(|rest| key.slice_ref(rest));
+        let start = unshift(&self.range.start).filter(|start| !start.is_empty() && self.access == Access::Read)?;
+        let is_open = self.range.end == prefix_end(TAKE_PREFIX);
+        let end = if is_open { None } else { Some(unshift(self.range.end.as_ref()?)?) };
+        Some(KeyRange { start, end })
+    }
+}
+
+/// The rules of a role. `permissions` must be sorted.
+pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
+    let to_rule = |permission: &Permission| {
+        let (action, range) = match permission.to_take_range() {
+            Some(range) => (Action::Take, range),
+            None => (Action::Access(permission.access), permission.range.clone()),
+        };
+        let target = Target::from_range(&range);
+        let parts = action.to_permissions(&target);
+        if !parts.contains(permission) || parts.iter().any(|part| permissions.binary_search(part).is_err()) {
+            return Some(Rule::On { action, target: Target::Keys(range) });
+        }
+        // A rule that is stored in several parts is listed once.
+        (parts.last() == Some(permission)).then_some(Rule::On { action, target })
+    };
+    permissions.iter().filter_map(to_rule).collect()
+}
+
+impl Rule {
+    pub(crate) fn name_actions(&self) -> &[&'static str] {
+        match self {
+            Self::Global(action) => std::slice::from_ref(action),
+            Self::On { action: Action::Take, .. } => &["take"],
+            Self::On { action: Action::Access(Access::Read), .. } => &["read"],
+            Self::On { action: Action::Access(Access::Write), .. } => &["write"],
+            Self::On { target: Target::Claims { .. }, .. } => &["lock"],
+            Self::On { target: Target::Keys(_), .. } => &["read", "write"],
+        }
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name_actions().join(" and "))?;
+        match self {
+            Self::Global(_) => Ok(()),
+            Self::On { target, .. } => write!(f, " {target}"),
+        }
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let range = match self {
+            Self::Claims { kind, pattern } => {
+                return write!(f, "the {} {}", kind.singular(), show_key(pattern.as_bytes()));
+            }
+            Self::Keys(range) => range,
+        };
+        let start = show_key(&range.start);
+        match &range.end {
+            _ if range.single_key().is_some() => f.write_str(&start),
+            None if range.start[..] <= b"\0"[..] => f.write_str("every key"),
+            _ if KeyRange::prefix(range.start.clone()) == *range => write!(f, "every key that begins with {start}"),
+            Some(end) => write!(f, "the keys from {start} to before {}", show_key(end)),
+            None => write!(f, "the keys from {start} on"),
+        }
+    }
+}
+
+pub(super) fn show_key(key: &[u8]) -> String {
+    match std::str::from_utf8(key) {
+        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
+        _ => key.escape_ascii().to_string(),
+    }
+}

@@ -1,0 +1,79 @@
+//! The identity provider's device flow (RFC 8628), on behalf of clients that cannot call the provider, such as the console.
+//!
+//! Invariant: a member keeps nothing between the steps, so any member can take the next one. It must not know HTTP.
+
+use super::Provider;
+use futures_util::future::BoxFuture;
+use serde::Deserialize;
+use serde_json::Value;
+
+const SCOPES: [&str; 4] = ["openid", "profile", "email", "groups"];
+const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
+
+/// Calls the provider.
+pub(crate) trait Relay: std::fmt::Debug + Send + Sync {
+    fn fetch_description(&self) -> BoxFuture<'_, Result<Value, String>>;
+    fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>>;
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Challenge {
+    pub(crate) device_code: String,
+    pub(crate) user_code: String,
+    #[serde(alias = "verification_url")]
+    pub(crate) verification_uri: String,
+    pub(crate) verification_uri_complete: Option<String>,
+    /// Seconds to wait between two polls.
+    pub(crate) interval: Option<u64>,
+}
+
+pub(crate) enum Progress {
+    Pending,
+    SlowDown,
+    Confirmed { token: String },
+    Denied { reason: String },
+}
+
+impl Provider {
+    pub(crate) fn set_relay(&self, relay: Box<dyn Relay>) {
+        self.relay.get_or_init(|| relay);
+    }
+
+    pub(crate) async fn begin_sign_in(&self) -> Result<Challenge, String> {
+        let description = self.relay()?.fetch_description().await?;
+        let offered = description["scopes_supported"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let scopes: Vec<&str> = SCOPES
+            .into_iter()
+            .filter(|scope| *scope == "openid" || offered.iter().any(|offer| offer == scope))
+            .collect();
+        let answer = self.post(&description["device_authorization_endpoint"], &[("scope", &scopes.join(" "))]).await?;
+        Challenge::deserialize(&answer).map_err(|_| describe_error(&answer))
+    }
+
+    pub(crate) async fn poll_sign_in(&self, device_code: &str) -> Result<Progress, String> {
+        let description = self.relay()?.fetch_description().await?;
+        let answer = self
+            .post(&description["token_endpoint"], &[("grant_type", GRANT_TYPE), ("device_code", device_code)])
+            .await?;
+        Ok(match (answer["id_token"].as_str(), answer["error"].as_str()) {
+            (Some(token), _) => Progress::Confirmed { token: token.to_owned() },
+            (_, Some("authorization_pending")) => Progress::Pending,
+            (_, Some("slow_down")) => Progress::SlowDown,
+            _ => Progress::Denied { reason: describe_error(&answer) },
+        })
+    }
+
+    fn relay(&self) -> Result<&dyn Relay, String> {
+        self.relay.get().map(Box::as_ref).ok_or_else(|| "this member cannot call it".to_owned())
+    }
+
+    async fn post(&self, endpoint: &Value, fields: &[(&str, &str)]) -> Result<Value, String> {
+        let url = endpoint.as_str().ok_or("it does not offer the device flow")?;
+        let client_id = self.settings().client_ids.first().map_or("", String::as_str);
+        self.relay()?.post_form(url, &[&[("client_id", client_id)], fields].concat()).await
+    }
+}
+
+fn describe_error(answer: &Value) -> String {
+    answer["error_description"].as_str().or(answer["error"].as_str()).unwrap_or("its answer is incomplete").to_owned()
+}

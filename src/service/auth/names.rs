@@ -1,0 +1,89 @@
+//! Refuses new names of users and roles that people could mistake for existing ones.
+//!
+//! This runs before a proposal and never in apply, because Unicode's tables differ between releases.
+
+use crate::machine::View;
+use crate::model::reserved::SEPARATOR;
+use crate::model::{AuthCommand, Rejection};
+use unicode_normalization::UnicodeNormalization as _;
+use unicode_security::GeneralSecurityProfile as _;
+use unicode_security::general_security_profile::IdentifierType;
+
+pub(super) fn check_new_names(view: &View, command: &AuthCommand) -> Result<(), Rejection> {
+    let changes = command.list_changes();
+    for change in changes {
+        match change {
+            AuthCommand::UserAdd { name, .. } => check_name("user", name, view.list_user_names())?,
+            AuthCommand::RoleAdd { name } => {
+                // A role may be renamed to a corrected spelling.
+                let renamed = changes.iter().find_map(|change| {
+                    if let AuthCommand::RoleDelete { name } = change { Some(&**name) } else { None }
+                });
+                check_name("role", name, view.list_role_names().filter(|role| Some(*role) != renamed))?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn check_name<'a>(kind: &str, name: &str, existing: impl Iterator<Item = &'a str>) -> Result<(), Rejection> {
+    let similar: Vec<&str> = existing.filter(|other| are_alike(name, other)).collect();
+    let problem = match similar.first() {
+        // Apply decides about a name that exists.
+        _ if similar.contains(&name) => return Ok(()),
+        _ if name.contains(SEPARATOR) => "a name cannot contain a NUL character: leave it out".to_owned(),
+        Some(other) => format!(
+            "\"{}\" looks like the existing {kind} \"{}\": choose a name that people can tell apart",
+            name.escape_default(),
+            other.escape_default()
+        ),
+        None => return Ok(()),
+    };
+    Err(Rejection::Invalid { field: "name".to_owned(), problem })
+}
+
+fn are_alike(a: &str, b: &str) -> bool {
+    if a.bytes().chain(b.bytes()).all(|byte| byte.is_ascii_graphic()) {
+        return a == b;
+    }
+    let (a, b) = (keep_visible(a), keep_visible(b));
+    // Unicode also counts `1` and `l`, or `rn` and `m`, as confusable. Plain names with those stay allowed.
+    a == b || !(a.is_ascii() && b.is_ascii()) && unicode_security::skeleton(&a).eq(unicode_security::skeleton(&b))
+}
+
+fn keep_visible(name: &str) -> String {
+    let is_invisible = |c: char| {
+        (c.is_control() && !c.is_whitespace())
+            || matches!(c, '\u{200c}' | '\u{200d}')
+            || c.identifier_type() == Some(IdentifierType::Default_Ignorable)
+    };
+    let visible: String = name.chars().filter(|c| !is_invisible(*c)).nfkc().collect();
+    visible.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::are_alike;
+
+    #[test]
+    fn names_are_alike_if_they_look_the_same() {
+        for other in [
+            "ann ",
+            " ann",
+            "ann\r",
+            "\u{feff}ann",
+            "an\u{200b}n",
+            "an\u{200d}n",
+            "ann\u{a0}",
+            "\u{430}nn",
+            "\u{ff41}nn",
+        ] {
+            assert!(are_alike("ann", other), "{other:?}");
+        }
+        assert!(are_alike("Zo\u{eb}", "Zoe\u{308}"));
+        for (a, b) in [("bob", "Bob"), ("Zoe", "Zoë"), ("user1", "userl"), ("a b", "ab"), ("Zoë", "zoë")] {
+            assert!(!are_alike(a, b), "{a} {b}");
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Roles as a whole: listing, replacing, editing and renaming them.
+//!
+//! Invariant: a change is one proposal, planned against one revision of users and roles. From feature level 4 on it
+//! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
+
+use super::accounts::RoleInfo;
+use super::refused;
+use crate::machine::{FEATURE_LEVEL_0_3, View};
+use crate::model::auth::ON_CALL;
+use crate::model::rule::list_rules;
+use crate::model::{
+    Access, AuthCommand, AuthRefusal, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
+};
+use crate::service::{Answer, Context, ReadOptions, Service};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone)]
+pub(crate) struct RoleEdit {
+    pub(crate) grant: Vec<Permission>,
+    pub(crate) revoke: Vec<Permission>,
+    pub(crate) new_name: Option<String>,
+}
+
+impl Service {
+    pub async fn role_infos(&self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
+        let (header, view) = self.view(context, ReadOptions::default()).await?;
+        view.allows(&context.caller, &Need::Administer)?;
+        let mut names: Vec<String> = view.list_role_names().map(str::to_owned).collect();
+        names.sort();
+        let infos = names.into_iter().map(|name| role_info(&view, &context.caller, name)).collect::<Result<_, _>>()?;
+        Ok(self.answer(header, infos, false))
+    }
+
+    pub async fn role_info(&self, context: &Context, name: &str) -> Result<Answer<RoleInfo>, Failure> {
+        let (header, view) = self.view(context, ReadOptions::default()).await?;
+        Ok(self.answer(header, role_info(&view, &context.caller, name.to_owned())?, false))
+    }
+
+    /// A new role, or with `replaces` what an old one permits, in order; and whether it is new.
+    pub async fn role_put(
+        &self,
+        context: &Context,
+        name: &str,
+        permissions: Vec<Permission>,
+        replaces: bool,
+    ) -> Result<Answer<(RoleInfo, bool)>, Failure> {
+        let plan = |view: &View| {
+            let old = match view.role(&context.caller, name) {
+                // Apply lets a store have its own `on-call` while nobody has the ready one.
+                _ if view.is_builtin_role(name) && name == ON_CALL => None,
+                _ if view.is_builtin_role(name) => return refused(AuthRefusal::ReadyRole(name.to_owned())),
+                Ok(_) if !replaces => return refused(AuthRefusal::RoleExists(name.to_owned())),
+                Err(Rejection::Auth(AuthRefusal::RoleNotFound(_))) => None,
+                found => found?,
+            };
+            let info = RoleInfo { name: name.to_owned(), permissions: Some(permissions.clone()), ready: None };
+            Ok((plan_permissions(name, old.as_deref(), &permissions), (info, old.is_none())))
+        };
+        self.carry_out_plan(context, plan).await
+    }
+
+    /// Grants and revokes single rights, and renames the role for all its users.
+    pub(crate) async fn edit_role(
+        &self,
+        context: &Context,
+        name: &str,
+        edit: &RoleEdit,
+    ) -> Result<Answer<RoleInfo>, Failure> {
+        let new_name = edit.new_name.as_deref().unwrap_or(name);
+        let plan = |view: &View| {
+            if let Some(builtin) = [name, new_name].into_iter().find(|name| view.is_builtin_role(name)) {
+                return refused(AuthRefusal::ReadyRole(builtin.to_owned()));
+            }
+            if new_name != name && view.find_role_rules(new_name).is_some() {
+                return refused(AuthRefusal::RoleExists(new_name.to_owned()));
+            }
+            let old = view.role(&context.caller, name)?.unwrap_or_default();
+            let new = edit.apply_to(&old)?;
+            let changes = if new_name == name {
+                plan_permissions(name, Some(&old), &new)
+            } else {
+                let grant = |user| AuthCommand::UserGrant { user, role: new_name.to_owned() };
+                let mut changes = vec![AuthCommand::RoleDelete { name: name.to_owned() }];
+                changes.extend(plan_permissions(new_name, None, &new));
+                changes.extend(view.list_role_holders(name).into_iter().map(grant));
+                changes
+            };
+            Ok((changes, RoleInfo { name: new_name.to_owned(), permissions: Some(new), ready: None }))
+        };
+        self.carry_out_plan(context, plan).await
+    }
+
+    /// Proposes the changes that `plan` returns, and plans again if somebody else was faster.
+    async fn carry_out_plan<T>(
+        &self,
+        context: &Context,
+        plan: impl Fn(&View) -> Result<(Vec<AuthCommand>, T), Failure>,
+    ) -> Result<Answer<T>, Failure> {
+        let clock = &self.inner.parts.clock;
+        let deadline = clock.monotonic() + context.timeout;
+        // Otherwise many concurrent plans would mostly defeat each other.
+        let _turn = tokio::time::timeout(context.timeout, self.inner.auth.planning.lock()).await;
+        while clock.monotonic() < deadline {
+            let (_, view) = self.view(context, ReadOptions::default()).await?;
+            view.allows(&context.caller, &Need::Administer)?;
+            let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth());
+            drop(view);
+            if !changes.is_empty() && self.in_default().newest().feature_level() >= FEATURE_LEVEL_0_3 {
+                changes.insert(0, AuthCommand::expect_revision(revision));
+            }
+            match self.change_together(context, changes).await {
+                Err(Failure::Rejected(Rejection::Auth(
+                    AuthRefusal::OldRevision
+                    | AuthRefusal::PermissionNotGranted
+                    | AuthRefusal::RoleNotFound(_)
+                    | AuthRefusal::RoleExists(_),
+                ))) => {}
+                changed => return changed.map(|answer| self.answer(answer.header, planned, false)),
+            }
+        }
+        Err(Failure::not_proposed(Why::Timeout))
+    }
+}
+
+impl RoleEdit {
+    fn apply_to(&self, old: &[Permission]) -> Result<Vec<Permission>, Rejection> {
+        let mut rights: BTreeMap<&KeyRange, Access> = old.iter().map(|had| (&had.range, had.access)).collect();
+        for revoked in &self.revoke {
+            match (rights.remove(&revoked.range), revoked.access) {
+                (Some(had), access) if had == access => {}
+                (Some(Access::ReadWrite), access) => {
+                    rights.insert(&revoked.range, if access.reads() { Access::Write } else { Access::Read });
+                }
+                _ => {
+                    let rule: String =
+                        list_rules(std::slice::from_ref(revoked)).iter().map(ToString::to_string).collect();
+                    let problem = format!("the role has no rule to {rule}: name the right exactly as it was granted");
+                    return Err(Rejection::Invalid { field: "revoke".to_owned(), problem });
+                }
+            }
+        }
+        for granted in &self.grant {
+            let access = rights.entry(&granted.range).or_insert(granted.access);
+            if *access != granted.access {
+                *access = Access::ReadWrite;
+            }
+        }
+        Ok(rights.into_iter().map(|(range, access)| Permission { range: range.clone(), access }).collect())
+    }
+}
+
+/// The commands that give a role the `new` permissions. It is created if `old` is `None`.
+fn plan_permissions(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
+    let add = old.is_none().then(|| AuthCommand::RoleAdd { name: role.to_owned() });
+    let old = old.unwrap_or_default();
+    let gone = old.iter().filter(|old| !new.iter().any(|new| new.range == old.range));
+    let revokes = gone.map(|old| AuthCommand::RoleRevoke { role: role.to_owned(), range: old.range.clone() });
+    let added = new.iter().filter(|new| !old.contains(new));
+    let grants = added.map(|new| AuthCommand::RoleGrant { role: role.to_owned(), permission: new.clone() });
+    add.into_iter().chain(revokes).chain(grants).collect()
+}
+
+fn role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo, Rejection> {
+    if name == ROOT {
+        view.allows(caller, &Need::Role(name.clone()))?;
+        return Ok(RoleInfo { name, permissions: None, ready: None });
+    }
+    Ok(RoleInfo { permissions: view.role(caller, &name)?, ready: view.ready_role(&name), name })
+}
