@@ -3994,10 +3994,18 @@ paths:
       summary: Put a new member in a voter's place
       description: |
         The new member is announced as a learner if it was not yet, waited for, and swapped with the old one in a
-        single change, so that the number of voters never falls. Start it while this waits.
+        single change, so that the number of voters never falls. First ask with `prepare`, start the new member with the
+        command in `join`, and then ask without it.
+
+        Without a body, `name` and `peer_url`, the new member takes the old one's name and addresses, as after a lost disk.
+        The old one must not be running, and is called `NAME-replaced` until the swap.
       x-curl: |
         curl --json '{"name":"n5","peer_url":"http://10.0.0.5:2380","wait":"1s"}' localhost:2379/v1/cluster/members/n4/replace   # → 404 {…"code":"member-not-found"…
       parameters:
+        - name: prepare
+          in: query
+          description: Only add the learner. The answer has `replaces`, and `join` unless it has joined already.
+          schema: { type: boolean, default: false }
         - name: name
           in: query
           description: Name of the member, unique in the cluster.
@@ -9271,6 +9279,9 @@ components:
           description: Bytes of its data directory; null if it does not say.
           type: [integer, 'null']
           minimum: 0
+        replaces:
+          description: The id of the voter whose place this learner is to take.
+          type: string
         join:
           description: The command for the new member's host, with a token that lets this one member in, once and within a day.
           type: string
@@ -9893,7 +9904,7 @@ components:
           format: date-time
         alarms:
           type: array
-          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore] }
+          items: { type: string, enum: [storage-full, corrupt, clock-skew, slow-disk, snapshot-failed, certificate, namespace-stopped, backup-behind, split-restore, disk-low, wrong-cluster] }
         missing:
           description: The voters that cannot be reached, while there is no quorum.
           type: array

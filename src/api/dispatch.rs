@@ -41,6 +41,8 @@ const TENURE_TERM: HeaderName = HeaderName::from_static("tenure-term");
 const TENURE_STALENESS_MS: HeaderName = HeaderName::from_static("tenure-staleness-ms");
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const REQUEST_ID_BYTES_MAX: usize = 128;
+/// What a member still answers when it is out of service, for supervisors and for `doctor`.
+const ABOUT_THE_PROCESS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/status", "/v1/cluster", "/v1/config"];
 
 /// The label values of `HttpMetrics`: one per route, then one for what no route took.
 #[must_use]
@@ -97,6 +99,11 @@ fn answer(state: &Arc<State>, door: &Arc<Etcd>, router: &Router, request: Reques
     if request.extensions().get::<Unprotected>().is_some() {
         return Box::pin(ready(unprotected(state, &request)));
     }
+    if let Some(why) = state.service.why_out_of_service()
+        && !ABOUT_THE_PROCESS.contains(&request.uri().path())
+    {
+        return Box::pin(ready(refuse_out_of_service(state, &request, why)));
+    }
     if etcd::is_grpc(request.headers()) {
         return Box::pin(etcd_grpc(Arc::clone(state), Arc::clone(door), request));
     }
@@ -118,6 +125,15 @@ fn unprotected(state: &State, request: &Request) -> Response {
     }
     let (mutates, request_id) = (!request.method().is_safe(), request_id(request.headers(), state));
     let problem = Problem::new(Code::TlsRequired, "this port speaks nothing but TLS");
+    fail(state, problem, &request_id, mutates, false).map(axum::body::Body::new)
+}
+
+fn refuse_out_of_service(state: &State, request: &Request, why: &str) -> Response {
+    if etcd::is_grpc(request.headers()) || etcd::is_gateway(request.uri().path()) {
+        return Etcd::unavailable(request, why);
+    }
+    let (mutates, request_id) = (!request.method().is_safe(), request_id(request.headers(), state));
+    let problem = Problem::new(Code::NotReady, why).hint("use another member");
     fail(state, problem, &request_id, mutates, false).map(axum::body::Body::new)
 }
 

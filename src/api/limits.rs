@@ -80,7 +80,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
                 .reword(format!("the store's quota of {quota_bytes} bytes has no room for this: {used} are used, {history} of them by history"))
                 .hint(format!("delete keys and compact history, or {raise}; reads and deletes go on"))
         }
-        Rejection::DiskFull => problem.hint("free space on the member's disk, or lower `disk-reserve-bytes`; reads and deletes go on"),
+        Rejection::DiskFull => problem.hint("free space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and deletes go on"),
         Rejection::LimitReached { what: TooMany::Namespaces, .. } => problem.hint("delete a namespace that you no longer need; this limit is fixed"),
         Rejection::LimitReached { what, .. } => {
             let stats = service.stats();

@@ -835,7 +835,7 @@ pub(super) enum MemberCommand {
     Promote(MemberPromote),
     /// Remove a member, also the leader
     Remove(MemberRemove),
-    /// Put a new member in a voter's place
+    /// Replace a voter: print the command for the new member, wait for it, and remove the old one
     Replace(MemberReplace),
 }
 
@@ -880,15 +880,15 @@ pub(super) struct MemberReplace {
     /// Name or id of the voter that goes
     #[arg(value_name = "OLD")]
     pub(super) old: String,
-    /// Name of the member that comes
-    #[arg(value_name = "NAME")]
-    pub(super) name: String,
+    /// Name of the member that comes [default: the same name and address, for a host with a new disk]
+    #[arg(value_name = "NAME", requires = "peer_url")]
+    pub(super) name: Option<String>,
     /// Where other members reach it
     #[arg(value_name = "PEER_URL")]
-    pub(super) peer_url: String,
-    /// How long it may take to catch up
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration)]
-    pub(super) wait: Duration,
+    pub(super) peer_url: Option<String>,
+    /// How long it may take to start and catch up [default: 10m, or 60s with NAME]
+    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
+    pub(super) wait: Option<Duration>,
 }
 
 #[derive(Debug, Args)]

@@ -86,6 +86,7 @@ pub struct Listener {
     address: SocketAddr,
     tls: Option<ServerTls>,
     proxies: Proxies,
+    disconnect: CancellationToken,
 }
 
 impl Listener {
@@ -96,7 +97,13 @@ impl Listener {
         socket.bind(address)?;
         let socket = socket.listen(BACKLOG)?;
         let address = socket.local_addr()?;
-        Ok(Self { sockets: vec![(socket, None)], address, tls: None, proxies: Proxies::default() })
+        Ok(Self {
+            sockets: vec![(socket, None)],
+            address,
+            tls: None,
+            proxies: Proxies::default(),
+            disconnect: CancellationToken::new(),
+        })
     }
 
     /// Also there; what comes to a port with a name tells it.
@@ -118,6 +125,11 @@ impl Listener {
         Self { proxies, ..self }
     }
 
+    /// Cuts the connections that are open when `disconnect` is cancelled. Later ones are served as usual.
+    pub(crate) fn cut_on(self, disconnect: CancellationToken) -> Self {
+        Self { disconnect, ..self }
+    }
+
     /// With the port that was chosen, if 0 was asked for.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
@@ -134,7 +146,13 @@ impl Listener {
             Ok::<_, io::Error>((TcpListener::from_std(socket)?, port.clone()))
         };
         let sockets = self.sockets.iter().map(again).collect::<io::Result<_>>()?;
-        Ok(Self { sockets, address: self.address, tls: self.tls.clone(), proxies: self.proxies.clone() })
+        Ok(Self {
+            sockets,
+            address: self.address,
+            tls: self.tls.clone(),
+            proxies: self.proxies.clone(),
+            disconnect: self.disconnect.clone(),
+        })
     }
 
     /// Accepts until `stop` is cancelled, then lets open requests end for at most `drain`, then cuts
@@ -159,6 +177,8 @@ impl Listener {
         let introductions = Arc::new(Semaphore::new(INTRODUCTIONS_MAX as usize));
         let admit = async |stream, from: SocketAddr, port: Option<Port>, within| {
             let client = Client(from.ip().to_canonical());
+            let disconnect =
+                if self.disconnect.is_cancelled() { CancellationToken::new() } else { self.disconnect.child_token() };
             if self.proxies.contain(client.0) {
                 let Ok(introducing) = Arc::clone(&introductions).try_acquire_owned() else { return };
                 let (places, stop) = (Arc::clone(&places), stop.clone());
@@ -168,14 +188,18 @@ impl Listener {
                     let place = places.take(client.0, &stop, PLACE).await;
                     drop(introducing);
                     if let Some(place) = place {
-                        connection(stream, (client, port), place, handler, shared).await;
+                        disconnect
+                            .run_until_cancelled(Box::pin(connection(stream, (client, port), place, handler, shared)))
+                            .await;
                     }
                 });
                 return;
             }
             if let Some(place) = places.take(client.0, &stop, within).await {
-                let serving = connection(stream, (client, port), place, handler.clone(), Arc::clone(&shared));
-                tasks.spawn("connection", serving);
+                let serving = Box::pin(connection(stream, (client, port), place, handler.clone(), Arc::clone(&shared)));
+                tasks.spawn("connection", async move {
+                    disconnect.run_until_cancelled(serving).await;
+                });
             } else {
                 tracing::debug!("connection refused: as many as allowed are open");
             }

@@ -536,6 +536,12 @@ impl Check<'_> {
         let members = self.value("initial-cluster", parse::initial_cluster, Vec::new());
         let expect = self.value("bootstrap-expect", parse::count, 0);
         let join = self.value("join", parse::peer_urls, Vec::new());
+        // The command that `member add` prints must work on a host whose settings were written to found the cluster.
+        let source = |name| self.config.settings.get(name).map(|setting| setting.source);
+        let overrides_list = !members.is_empty() && expect == 0 && source("join") > source("initial-cluster");
+        if !join.is_empty() && (overrides_list || !self.text("join-token").is_empty()) {
+            return Forming::Join(join);
+        }
         if !members.is_empty() {
             if !join.is_empty() || expect > 0 {
                 let problem = "give either this or join and bootstrap-expect, not both".to_owned();

@@ -1,12 +1,24 @@
 //! What a scrape of the metrics asks this member.
 
 use crate::raft::Consensus;
-use crate::service::{BACKUP, CERTIFICATE, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service};
+use crate::service::{
+    BACKUP, CERTIFICATE, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, WRONG_CLUSTER,
+};
 use crate::telemetry::member::{Facts, Followed};
 
 /// All that `Status::alarms` may tell.
-const ALARMS: [&str; 8] =
-    ["storage-full", "corrupt", "slow-disk", SNAPSHOT_FAILED, CERTIFICATE, BACKUP, NAMESPACE_STOPPED, SPLIT_RESTORE];
+const ALARMS: [&str; 10] = [
+    "storage-full",
+    "corrupt",
+    "slow-disk",
+    SNAPSHOT_FAILED,
+    CERTIFICATE,
+    BACKUP,
+    NAMESPACE_STOPPED,
+    SPLIT_RESTORE,
+    DISK_LOW,
+    WRONG_CLUSTER,
+];
 
 pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
     let status = service.status();

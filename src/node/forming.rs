@@ -112,8 +112,8 @@ fn refuse_lost_disk(card: &Card, own: &Identity) -> Result<(), NodeError> {
         return Ok(());
     }
     Err(setting(format!(
-        "{} belongs to cluster {:x} already, and this member's data directory is empty: it is not a member of it, or has lost its disk\nhint: remove the old member with `tenure member remove`, then start this one with --join {} instead of --initial-cluster",
-        card.name, card.cluster_id, card.peer_url
+        "{} belongs to cluster {:x} already, and this member's data directory is empty: it is not a member of it, or has lost its disk\nhint: run `tenure member replace NAME` for a lost disk, or `tenure member add` for a new member, and start this one with the --join that it prints",
+        card.name, card.cluster_id
     )))
 }
 

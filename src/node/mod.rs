@@ -37,6 +37,7 @@ mod secret;
 mod signed;
 mod stores;
 mod supervisor;
+mod wrong_cluster;
 
 use crate::api;
 use crate::backup::{Place, Shipper};
@@ -191,6 +192,7 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
     let backup_place = backup_place.map_err(|error| setting(format!("--backup-to {error}")))?;
     let mark = Mark::load(&data)?;
+    let out_of_service = wrong_cluster::load_reason(&config.data_dir, &config.forming)?;
     let identity = data.identity(&*entropy)?;
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
@@ -312,6 +314,25 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
         },
     );
     service.set_password_policy(config.password_policy());
+    service.set_namespace_ports(config.listen_namespace.clone());
+    if let Some(reason) = out_of_service {
+        service.take_out_of_service(reason);
+    }
+    let disconnect = CancellationToken::new();
+    let guard = wrong_cluster::Guard {
+        reception: reception.clone(),
+        consensus: consensus.clone(),
+        service: service.clone(),
+        tasks: tasks.clone(),
+        data_dir: config.data_dir.clone(),
+        was_founded_alone_now: founds_alone,
+        disconnect: disconnect.clone(),
+    };
+    tasks.spawn_until_stop("wrong cluster", guard.run());
+    tasks.spawn_until_stop(
+        "silent members",
+        wrong_cluster::visit_silent_members(consensus.clone(), asker.clone(), identity.cluster_id),
+    );
     let (settings, in_effect) = watch::channel(config.clone());
     let auto_compact = watch::channel(reload::auto_compact(&config)).0;
     background(&in_effect, auto_compact.subscribe(), &service, &metrics, &tasks);
@@ -386,7 +407,14 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let state = Arc::new(state);
     monitor.serve(state.clone(), &tasks);
     tasks.spawn_until_stop("rescue", rescue::run(config.data_dir.clone(), state.service.clone()));
-    let result = until_told((listener, config.streams_max), state, &tasks, config.shutdown_timeout, &consensus).await;
+    let result = until_told(
+        (listener.cut_on(disconnect), config.streams_max),
+        state,
+        &tasks,
+        config.shutdown_timeout,
+        &consensus,
+    )
+    .await;
     transport.end().await;
     peers.end().await;
     auditing.stop(AUDITING).await;
@@ -439,6 +467,7 @@ fn background(
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact));
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), settings.clone());
     tasks.spawn_until_stop("disk watch", watch);
+    tasks.spawn_until_stop("disk room", service::disk_room::run(service.clone()));
 }
 
 fn register_collectors(

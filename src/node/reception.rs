@@ -12,6 +12,7 @@ use super::identity::{DataDir, Identity};
 use super::keys::Met;
 use super::secret::{Proof, Secret};
 use crate::env::{Clock, TaskSet};
+use crate::model::limits::MEMBER_NAME_BYTES_MAX;
 use crate::model::{Why, codec};
 use crate::net::tls::MemberKey;
 use crate::peer::{Introduction, Meeting};
@@ -73,6 +74,14 @@ pub(super) enum Question {
     Report(Report),
     /// Give me my place in your restored cluster.
     JoinRestored(Report),
+    /// My cluster expects a member at your address.
+    Expect(Expectation),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Expectation {
+    pub(super) cluster_id: u64,
+    pub(super) name: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -90,6 +99,7 @@ pub(super) enum Answer {
     Report(Report),
     /// Another data directory has joined under that name.
     NameTaken,
+    Noted,
 }
 
 /// A question as it is put over TLS.
@@ -148,6 +158,8 @@ struct Inner {
     pass: Pass,
     met: Mutex<BTreeMap<MemberId, Card>>,
     restore: Mutex<RestoreState>,
+    /// What another cluster said last.
+    expectation: watch::Sender<Option<Expectation>>,
     consensus: OnceLock<Consensus>,
 }
 
@@ -198,7 +210,18 @@ impl Reception {
         };
         let (identity, met) = (watch::Sender::new(identity), Mutex::new(BTreeMap::new()));
         let (restore, consensus) = (Mutex::new(restore), OnceLock::new());
-        Self(Arc::new(Inner { data, tasks, card, adoptable, identity, pass, met, restore, consensus }))
+        Self(Arc::new(Inner {
+            data,
+            tasks,
+            card,
+            adoptable,
+            identity,
+            pass,
+            met,
+            restore,
+            expectation: watch::Sender::new(None),
+            consensus,
+        }))
     }
 
     pub(super) fn identity(&self) -> Identity {
@@ -224,6 +247,10 @@ impl Reception {
         if card.node_id != self.0.card.node_id && (known || met.len() < MET_MAX) {
             met.insert(card.node_id, card);
         }
+    }
+
+    pub(super) fn watch_expectations(&self) -> watch::Receiver<Option<Expectation>> {
+        self.0.expectation.subscribe()
     }
 
     pub(super) fn met(&self) -> Vec<Card> {
@@ -310,6 +337,14 @@ impl Reception {
         match asked.question {
             Question::Describe(_) if matches!(self.report().stage, Stage::Waiting | Stage::Starting) => {
                 Err(format!("{} was restored from a backup, and does not serve yet", self.0.card.name))
+            }
+            Question::Expect(expectation) => {
+                if expectation.cluster_id != self.identity().cluster_id
+                    && expectation.name.len() <= MEMBER_NAME_BYTES_MAX
+                {
+                    self.0.expectation.send_replace(Some(expectation));
+                }
+                Ok(Told::of(Answer::Noted))
             }
             Question::Report(other) => Ok(self.answer_report(&other, visitor)),
             Question::JoinRestored(other) => self.welcome_restored(other, visitor).await,

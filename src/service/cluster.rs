@@ -1,5 +1,6 @@
 //! The members: who they are, how they do, and changes of them. Members are named by name or by id.
 
+use super::replacement::Replacement;
 use super::{
     Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, NewMember,
     Service,
@@ -154,13 +155,7 @@ impl Service {
         wait: Duration,
         max_lag: u64,
     ) -> Result<Answer<ClusterMember>, Failure> {
-        context.changes_member(old)?;
-        context.changes_member(&new.name)?;
-        let (old, _) = self.named(old)?;
-        let id = match self.inner.parts.consensus.find_member(&new.name) {
-            Some((id, known)) if known.peer_url == new.peer_url => id,
-            _ => self.add_member(context, new).await?.body.id,
-        };
+        let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
         self.changed(Change::Replace { old, new: id, max_lag, wait_ms: super::millis(wait) }, wait + CHANGE).await
     }
 

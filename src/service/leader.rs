@@ -1,9 +1,10 @@
 //! What members ask each other: of the leader, what only that can answer, the time of leases and a restore; of all, who
-//! watches.
+//! watches, where namespaces are served, and whether disks have room.
 //!
 //! Invariant: a keep-alive is answered by the member that counts the lease's time, after it has made
 //! sure that it leads.
 
+use super::disk_room::Room;
 use super::{Context, Service};
 use crate::machine::LeasePolicy;
 use crate::model::namespace::DEFAULT_ID;
@@ -31,6 +32,10 @@ pub(super) enum Question {
     In { namespace: NamespaceId, question: Box<Question> },
     /// As `Restore`, but the backup's leases are kept.
     RestoreWithLeases([u8; 32]),
+    /// To every member: what a member whose disk is or was low has found.
+    Room { member: u64, room: Room },
+    /// To every member: answered by its id and its ports for namespaces.
+    NamespacePorts,
 }
 
 impl Question {
@@ -66,7 +71,9 @@ impl Service {
                     }
                     Question::Restore(digest) => service.activate_here(LeasePolicy::Drop, digest).await,
                     Question::RestoreWithLeases(digest) => service.activate_here(LeasePolicy::Keep, digest).await,
-                    Question::Watched(_) => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
+                    Question::Watched(_) | Question::Room { .. } | Question::NamespacePorts => {
+                        Err(Fault::Invariant("that is asked of every member".to_owned()).into())
+                    }
                     Question::Left(ids) => {
                         let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease_left_ms(id)).collect();
                         Ok(codec::encode(&left)?.into())
@@ -84,6 +91,13 @@ impl Service {
                 question = *inner;
             }
             match question {
+                Question::Room { member, room } => {
+                    service.inspect(|service| service.note_room(member, room));
+                    Ok(Bytes::new())
+                }
+                Question::NamespacePorts => {
+                    Ok(codec::encode(&service.map(|service| service.describe_own_ports()))?.into())
+                }
                 Question::Watched(keys) => {
                     let watched = service.and_then(|service| Some(service.hub().ok()?.watched(&keys)));
                     Ok(codec::encode(&watched.unwrap_or_default())?.into())

@@ -12,10 +12,12 @@ mod certificates;
 pub mod claims;
 mod cluster;
 pub mod compactor;
+pub(crate) mod disk_room;
 mod invitations;
 pub mod leader;
 mod leases;
 pub mod lessor;
+mod namespace_ports;
 mod namespaces;
 mod past;
 mod queue_orders;
@@ -23,6 +25,7 @@ mod queues;
 mod ratelimits;
 mod reads;
 mod renewals;
+mod replacement;
 pub mod replicated;
 mod restore;
 mod shares;
@@ -59,9 +62,7 @@ pub use watchers::Watchers;
 
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::View;
-use crate::model::{
-    Command, Failure, Fault, Idempotency, Op, Outcome, Proposal, Rejection, Reply, Revision, Txn, Why, limits,
-};
+use crate::model::{Command, Failure, Fault, Idempotency, Op, Outcome, Proposal, Reply, Revision, Txn, Why, limits};
 use crate::net::tls::MemberKey;
 use crate::raft::{Consensus, Standing};
 use crate::storage::mutant::{self, Mutant};
@@ -74,8 +75,8 @@ use namespaces::Space;
 use parking_lot::Mutex;
 use shares::{Share, Shares};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -95,6 +96,10 @@ pub const BACKUP: &str = "backup-behind";
 pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
 /// The alarm of a cluster that has found a second one made from the same restore.
 pub(crate) const SPLIT_RESTORE: &str = "split-restore";
+/// The alarm of a member whose disk is nearly full, while enough others have room.
+pub(crate) const DISK_LOW: &str = "disk-low";
+/// The alarm of a store that runs where another cluster expects one of its members.
+pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 
 /// Who this member is, as answers tell it.
 #[derive(Debug, Clone)]
@@ -155,6 +160,12 @@ struct Inner {
     renewals: renewals::Renewals,
     started: Duration,
     disk_low: AtomicBool,
+    room_reports: disk_room::Reports,
+    namespace_ports: namespace_ports::Ports,
+    /// Another cluster expects one of its members at this address.
+    is_misplaced: AtomicBool,
+    /// Why this member serves no data any more.
+    out_of_service: OnceLock<String>,
     backup_trouble: Mutex<Option<String>>,
     is_split: AtomicBool,
     /// Voters that cannot be reached, while there is no quorum.
@@ -194,6 +205,10 @@ impl Service {
             renewals: renewals::Renewals::default(),
             started,
             disk_low: AtomicBool::new(false),
+            room_reports: disk_room::Reports::default(),
+            namespace_ports: namespace_ports::Ports::default(),
+            is_misplaced: AtomicBool::new(false),
+            out_of_service: OnceLock::new(),
             backup_trouble: Mutex::new(None),
             is_split: AtomicBool::new(false),
             missing: Mutex::default(),
@@ -234,10 +249,6 @@ impl Service {
             return Ok(answer);
         }
         self.propose(context, command, idempotency).await
-    }
-
-    fn ensure_disk_room(&self) -> Result<(), Rejection> {
-        if self.inner.disk_low.load(Ordering::Relaxed) { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 
     /// One operation, unconditionally: `txn` with only that one in `success`.
@@ -398,11 +409,16 @@ impl Service {
 
     fn alarms(&self) -> Vec<&'static str> {
         let mut alarms = Vec::new();
+        if self.inner.is_misplaced.load(Ordering::Relaxed) || self.why_out_of_service().is_some() {
+            alarms.push(WRONG_CLUSTER);
+        }
         if self.inner.is_split.load(Ordering::Relaxed) {
             alarms.push(SPLIT_RESTORE);
         }
-        if self.newest().stats().is_full || self.inner.disk_low.load(Ordering::Relaxed) {
+        if self.newest().stats().is_full || self.ensure_disk_room().is_err() {
             alarms.push("storage-full");
+        } else if self.is_disk_low() {
+            alarms.push(DISK_LOW);
         }
         if self.inner.parts.consensus.standing() != Standing::Sound {
             alarms.push("corrupt");
@@ -437,6 +453,19 @@ impl Service {
         self.inner.missing.lock().clone()
     }
 
+    pub(crate) fn set_wrong_cluster_alarm(&self, is_on: bool) {
+        self.inner.is_misplaced.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Has the APIs refuse all requests for data until this process ends.
+    pub(crate) fn take_out_of_service(&self, why: String) {
+        self.inner.out_of_service.get_or_init(|| why);
+    }
+
+    pub(crate) fn why_out_of_service(&self) -> Option<&str> {
+        self.inner.out_of_service.get().map(String::as_str)
+    }
+
     pub(crate) fn set_split_alarm(&self, is_split: bool) {
         self.inner.is_split.store(is_split, Ordering::Relaxed);
     }
@@ -457,9 +486,11 @@ impl Service {
         self.inner.disk_bytes.store(used_bytes, Ordering::Relaxed);
         self.inner.parts.consensus.note_db_bytes(used_bytes);
         if low && !was {
-            tracing::warn!("the disk is nearly full: writes that grow the store are refused until there is room");
+            tracing::warn!(
+                "the disk is nearly full: writes that grow the store are refused unless a majority of the voters has room"
+            );
         } else if was && !low {
-            tracing::info!("the disk has room again: writes are accepted");
+            tracing::info!("the disk has room again");
         }
     }
 
@@ -467,7 +498,8 @@ impl Service {
     pub async fn readiness(&self, timeout: Duration) -> Vec<Check> {
         let state = self.inner.parts.consensus.state();
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
-        let context = Context::system(timeout);
+        // A probe does not wait for a restarted member to find its leader.
+        let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
         let barrier = self.barrier(&context).await.map_err(|failure| failure.to_string());
         let disk = match self.inner.parts.consensus.disk_stalled() {
             Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", millis(stalled))),

@@ -75,7 +75,7 @@ impl Service {
     /// # Errors
     /// If another is being taken in, or the disk has no room.
     pub async fn begin_restore(&self) -> Result<Upload, Failure> {
-        self.ensure_disk_room()?;
+        self.ensure_local_disk_room()?;
         let alone = self.inner.restoring.clone().try_acquire_owned();
         let alone = alone.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
         let (store, tasks) = (self.inner.parts.snapshots.clone(), self.inner.parts.tasks.clone());

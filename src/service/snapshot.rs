@@ -18,7 +18,7 @@ impl Service {
         let (revision, raw) = match self.namespace_id() {
             DEFAULT_ID => self.whole_snapshot(context).await?,
             namespace => {
-                self.ensure_disk_room()?;
+                self.ensure_local_disk_room()?;
                 // One after the other: each is a file on this disk until it has been fetched.
                 let turn = Arc::clone(&self.inner.imaging).acquire_owned();
                 let turn = tokio::time::timeout(context.timeout, turn).await;

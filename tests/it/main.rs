@@ -48,6 +48,7 @@ mod released_api;
 mod released_flags;
 mod released_record;
 mod reload;
+mod replacing;
 mod rest;
 mod restoring;
 mod services;

@@ -254,6 +254,22 @@ impl Cluster {
         member.child = Some(child);
     }
 
+    /// Starts a member by a command line, on a host whose settings file has its name, ports, data directory and `more`.
+    pub(crate) fn launch_typed(&mut self, at: usize, line: &str, more: &str) {
+        let member = &mut self.members[at];
+        let (client, peer) = (member.client_port, member.peer_port);
+        let settings = format!(
+            "name = 'n{}'\ndata-dir = 'data'\nlisten-client = '127.0.0.1:{client}'\nlisten-peer = '127.0.0.1:{peer}'\n{more}",
+            at + 1
+        );
+        std::fs::write(member.dir.join("tenure.toml"), settings).unwrap();
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &format!("exec {line}")]).current_dir(&member.dir).env("TENURE_CONFIG", "tenure.toml");
+        command.env("PATH", Path::new(env!("CARGO_BIN_EXE_tenure")).parent().unwrap());
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(member.dir.join("log")).unwrap());
+        member.child = Some(spawn(command).expect("a shell starts"));
+    }
+
     /// Waits until these members answer linearizable reads.
     pub(crate) async fn ready(&self, members: &[usize]) {
         for &member in members {

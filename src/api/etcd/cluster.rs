@@ -76,7 +76,18 @@ impl Cluster for Door {
         if request.into_inner().linearizable {
             self.confirmed(&context).await?;
         }
-        Ok(Response::new(pb::MemberListResponse { header: Some(self.now()), members: self.all() }))
+        let mut members = self.all();
+        if let Some(url) = &self.url
+            && let Some((scheme, _)) = url.split_once("://")
+        {
+            let addresses = self.service().find_namespace_addresses(url).await;
+            for member in &mut members {
+                if let Some(address) = addresses.get(&member.id) {
+                    member.client_ur_ls = vec![format!("{scheme}://{address}")];
+                }
+            }
+        }
+        Ok(Response::new(pb::MemberListResponse { header: Some(self.now()), members }))
     }
 
     async fn member_promote(

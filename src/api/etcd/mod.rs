@@ -150,6 +150,15 @@ impl Etcd {
         status.into_http::<tonic::body::Body>().map(Body::new)
     }
 
+    pub(super) fn unavailable(request: &Request, why: &str) -> Response {
+        let status = Status::unavailable(format!("etcdserver: {why}"));
+        if is_grpc(request.headers()) {
+            status.into_http::<tonic::body::Body>().map(Body::new)
+        } else {
+            gateway::refused(&status)
+        }
+    }
+
     pub(super) fn gateway_panicked() -> Response {
         gateway::refused(&Status::internal(PANICKED))
     }

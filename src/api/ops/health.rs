@@ -6,7 +6,9 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::rest::query::{Names, Query};
 use crate::api::status::Code;
-use crate::service::{BACKUP, CERTIFICATE, Check, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE};
+use crate::service::{
+    BACKUP, CERTIFICATE, Check, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, WRONG_CLUSTER,
+};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -117,7 +119,8 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
     // What is broken in one namespace is for that one to tell.
     let is_elsewhere = |alarm: &str| alarm == NAMESPACE_STOPPED && call.service.namespace().is_none();
     let alarms = status.alarms.iter().filter(|alarm| {
-        ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE].contains(*alarm) && !is_elsewhere(alarm)
+        ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE, DISK_LOW, WRONG_CLUSTER].contains(*alarm)
+            && !is_elsewhere(alarm)
     });
     let alarm = alarms.map(|alarm| etcd_alarm(alarm)).find(|alarm| !excluded.contains(alarm));
     let reason = match alarm {

@@ -11,12 +11,13 @@ use crate::model::quote;
 use crate::service::{ClusterMember, ClusterReply, MemberPatch, MemberRole, MemberStanding, NewMember};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 const PLAIN: Names = Names { allowed: &[ALWAYS] };
 const MEMBER: Names = Names { allowed: &[&["name", "peer_url", "client_url"], ALWAYS] };
 const PROMOTE: Names = Names { allowed: &[&["wait", "max_lag"], ALWAYS] };
-const REPLACE: Names = Names { allowed: &[&["name", "peer_url", "client_url", "wait", "max_lag"], ALWAYS] };
+const REPLACE: Names = Names { allowed: &[&["name", "peer_url", "client_url", "wait", "max_lag", "prepare"], ALWAYS] };
 const REMOVE: Names = Names { allowed: &[&["force"], ALWAYS] };
 const LEADER: Names = Names { allowed: &[&["to"], ALWAYS] };
 
@@ -73,7 +74,7 @@ pub(crate) async fn member(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let answer = call.service.cluster_member(&named(call)?).await?;
     let mut json = Writer::with_capacity(384);
-    write(&mut json, &answer.body, None);
+    write(&mut json, &answer.body, &[]);
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
@@ -84,26 +85,13 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     call.body_is(&["application/json"])?;
     let body = receive::whole(call).await?;
     let mut scalars = Scalars::new(&query, &body)?;
-    let new = new_member(call, &mut scalars)?;
+    let new = new_member(call, &mut scalars, None)?;
     scalars.finish()?;
     let answer = call.service.add_member(&context, new).await?;
-    let seeds = call.service.cluster().await.body.members;
-    let seeds = seeds.iter().filter(|seed| seed.id != answer.body.id && !seed.peer_url.is_empty());
-    let seeds: Vec<&str> = seeds.map(|seed| seed.peer_url.as_str()).collect();
-    let mut join = format!(
-        "tenure serve --name {} --listen-peer 0.0.0.0:{} --advertise-peer {} --join {}",
-        quote(answer.body.name.as_bytes()),
-        answer.body.peer_url.rsplit(':').next().unwrap_or_default(),
-        answer.body.peer_url,
-        seeds.join(",")
-    );
-    if let Some(token) = call.service.invite(answer.body.id) {
-        join.push_str(" --join-token ");
-        join.push_str(&token);
-    }
+    let join = write_join_command(call, &answer.body, false);
     let location = format!("/v1/cluster/members/{:016x}", answer.body.id);
     let mut json = Writer::with_capacity(512);
-    write(&mut json, &answer.body, Some(&join));
+    write(&mut json, &answer.body, &[("join", join)]);
     let mut reply = call.json(StatusCode::CREATED, Some(answer.header), json)?;
     if let Ok(location) = HeaderValue::try_from(location) {
         reply.response.headers_mut().insert(LOCATION, location);
@@ -160,11 +148,52 @@ pub(crate) async fn replace(call: &mut Call) -> Outcome {
     call.body_is(&["application/json"])?;
     let body = receive::whole(call).await?;
     let mut scalars = Scalars::new(&query, &body)?;
-    let new = new_member(call, &mut scalars)?;
+    let new = new_member(call, &mut scalars, Some(&name))?;
     let (wait, max_lag) = patience(&mut scalars)?;
+    let only_prepares = scalars.flag("prepare")?;
     scalars.finish()?;
-    let answer = call.service.replace_member(&context, &name, new, wait, max_lag).await?;
-    answered(call, answer)
+    if !only_prepares {
+        let answer = call.service.replace_member(&context, &name, new, wait, max_lag).await?;
+        return answered(call, answer);
+    }
+    let prepared = call.service.prepare_replacement(&context, &name, new).await?;
+    let answer = call.service.cluster_member(&format!("{:x}", prepared.new)).await?;
+    let mut more = vec![("replaces", format!("{:016x}", prepared.old))];
+    more.extend((!prepared.has_joined).then(|| ("join", write_join_command(call, &answer.body, true))));
+    let mut json = Writer::with_capacity(768);
+    write(&mut json, &answer.body, &more);
+    call.json(StatusCode::OK, Some(answer.header), json)
+}
+
+/// The command that starts an expected member. Its flags override the host's settings file, so it has as few as it can.
+fn write_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bool) -> String {
+    let parse_address = |url: &str| url.split_once("://")?.1.parse::<SocketAddr>().ok();
+    let port = member.peer_url.rsplit(':').next().unwrap_or_default();
+    let listen_peer = match parse_address(&member.peer_url) {
+        // Members that share a host may differ only in their loopback addresses.
+        Some(address) if address.ip().is_loopback() => address.to_string(),
+        Some(SocketAddr::V6(_)) => format!("[::]:{port}"),
+        _ => format!("0.0.0.0:{port}"),
+    };
+    let mut flags =
+        vec![("name", member.name.clone()), ("listen-peer", listen_peer), ("advertise-peer", member.peer_url.clone())];
+    match parse_address(&member.client_url) {
+        _ if !keeps_client_url || member.client_url.is_empty() => {}
+        Some(address) if address.ip().is_loopback() => flags.push(("listen-client", address.to_string())),
+        Some(address) if address.ip().is_unspecified() => {}
+        _ => flags.push(("advertise-client", member.client_url.clone())),
+    }
+    let seeds = call
+        .service
+        .members()
+        .into_iter()
+        .map(|seed| seed.peer_url)
+        .filter(|url| !url.is_empty() && *url != member.peer_url);
+    flags.push(("join", seeds.collect::<Vec<_>>().join(",")));
+    flags.extend(call.service.invite(member.id).map(|token| ("join-token", token)));
+    flags
+        .iter()
+        .fold("tenure serve".to_owned(), |line, (flag, value)| format!("{line} --{flag} {}", quote(value.as_bytes())))
 }
 
 pub(crate) async fn leader(call: &mut Call) -> Outcome {
@@ -186,15 +215,23 @@ pub(crate) async fn leader(call: &mut Call) -> Outcome {
 
 fn answered(call: &mut Call, answer: crate::service::Answer<ClusterMember>) -> Outcome {
     let mut json = Writer::with_capacity(384);
-    write(&mut json, &answer.body, None);
+    write(&mut json, &answer.body, &[]);
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>) -> Result<NewMember, Problem> {
+/// A member that `replaces` a voter takes that one's name and addresses, unless the request gives a name or a peer URL.
+fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>, replaces: Option<&str>) -> Result<NewMember, Problem> {
     let missing = |name: &'static str| Problem::parameter(name, format!("`{name}` is missing"));
-    let name = scalars.text("name")?.ok_or_else(|| missing("name"))?;
-    let peer_url = url(scalars, "peer_url")?.ok_or_else(|| missing("peer_url"))?;
-    let client_url = url(scalars, "client_url")?.unwrap_or_default();
+    let client_url = url(scalars, "client_url")?;
+    let (name, peer_url, client_url) = match (scalars.text("name")?, url(scalars, "peer_url")?, replaces) {
+        (Some(name), Some(peer_url), _) => (name, peer_url, client_url.unwrap_or_default()),
+        (None, None, Some(old)) => {
+            let (_, old) = call.service.find_outgoing(old)?;
+            (old.name, old.peer_url, client_url.unwrap_or(old.client_url))
+        }
+        (None, ..) => return Err(missing("name")),
+        (_, None, _) => return Err(missing("peer_url")),
+    };
     // Random and never drawn twice, as the numbers of members that name themselves are.
     let id = u64::try_from(call.state.entropy.positive_id()).unwrap_or(1) >> 10 | 1;
     Ok(NewMember { id, name, peer_url, client_url, to_vote: false })
@@ -221,11 +258,11 @@ fn patience(scalars: &mut Scalars<'_, '_>) -> Result<(Duration, u64), Problem> {
 
 fn list(json: &mut Writer, members: &[ClusterMember]) {
     json.open_list();
-    members.iter().for_each(|member| write(json, member, None));
+    members.iter().for_each(|member| write(json, member, &[]));
     json.close_list();
 }
 
-fn write(json: &mut Writer, member: &ClusterMember, join: Option<&str>) {
+fn write(json: &mut Writer, member: &ClusterMember, more: &[(&str, String)]) {
     json.open();
     json.text("id", &format!("{:016x}", member.id));
     json.text("name", &member.name);
@@ -264,8 +301,6 @@ fn write(json: &mut Writer, member: &ClusterMember, join: Option<&str>) {
             None => json.raw(name, b"null"),
         }
     }
-    if let Some(join) = join {
-        json.text("join", join);
-    }
+    more.iter().for_each(|(name, text)| json.text(name, text));
     json.close();
 }

@@ -1,7 +1,9 @@
 //! `member` and `leader`: who the members are, and changes of them.
 
+mod replace;
+
 use super::listing::{MODES, list, text};
-use crate::cli::args::{LeaderCommand, MemberAdd, MemberCommand, MemberReplace};
+use crate::cli::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, duration_text, note};
@@ -10,6 +12,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 const MEMBERS: &str = "/v1/cluster/members";
+const AS_SERVICE: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
 /// What the change itself may take, besides the wait for the learner.
 const CHANGE: Duration = Duration::from_secs(10);
 
@@ -24,6 +27,7 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
             let Some(added) = changed(session, request).await? else { return Ok(()) };
             session.out.line(format!("added {name} as a learner; on its host run"))?;
             session.out.line(format!("  {}", text(&added["join"])))?;
+            note(AS_SERVICE);
             note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
             Ok(())
         }
@@ -44,17 +48,7 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
             }
             Ok(())
         }
-        MemberCommand::Replace(MemberReplace { old, name, peer_url, wait }) => {
-            let request = Request::on_name(Method::Post, MEMBERS, old, "/replace")
-                .with("name", name)
-                .with("peer_url", peer_url)
-                .with("wait", duration_text(*wait))
-                .waiting(*wait + CHANGE);
-            if changed(session, request).await?.is_some() {
-                session.out.line(format!("{name} votes in the place of {old}"))?;
-            }
-            Ok(())
-        }
+        MemberCommand::Replace(args) => replace::replace_member(session, args).await,
     }
 }
 

@@ -316,12 +316,23 @@ impl Consensus {
         tokio::time::timeout(timeout, wait).await.is_ok_and(|result| result.is_ok())
     }
 
+    /// Lets a request wait while a restarted member finds its leader. Returns what is left of `timeout`.
+    async fn wait_until_caught_up(&self, timeout: Duration) -> Duration {
+        if *self.0.recovered.borrow() || self.members().len() <= 1 {
+            return timeout;
+        }
+        let began = self.clock().monotonic();
+        Box::pin(self.wait_recovered(timeout)).await;
+        timeout.saturating_sub(self.clock().monotonic().saturating_sub(began))
+    }
+
     /// Proposes a command and waits for its outcome, at most `timeout` from now. Dropping the future
     /// does not take back what has been proposed.
     ///
     /// # Errors
     /// `NotProposed` only if Raft has not appended it and never will.
     pub async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
+        let timeout = self.wait_until_caught_up(timeout).await;
         self.ensure_writable()?;
         self.0.batcher.propose(proposal, timeout).await
     }
@@ -332,6 +343,7 @@ impl Consensus {
     /// # Errors
     /// If leadership is not confirmed in time.
     pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Failure> {
+        let timeout = self.wait_until_caught_up(timeout).await;
         self.ensure_able()?;
         if self.0.link.leads_alone() || mutant::is_active(Mutant::LocalReads) {
             return Ok(());

@@ -263,7 +263,7 @@ impl Consensus {
                 // A leader that has just been elected has heard nobody yet.
                 let unheard = || clock.monotonic().saturating_sub(began);
                 let silence = state.last_contact_ms.map_or_else(unheard, Duration::from_millis);
-                let expected = newcomer && state.member.incarnation.is_expected();
+                let expected = newcomer && (state.member.incarnation.is_expected() || state.last_contact_ms.is_none());
                 if silence > patience && !expected {
                     return Err(behind(lag, false));
                 }

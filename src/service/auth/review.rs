@@ -71,6 +71,11 @@ impl Service {
         self.newest().list_caller_roles(caller)
     }
 
+    /// Whether any namespace has a user.
+    pub(crate) fn has_users(&self) -> bool {
+        self.all_namespaces().into_iter().any(|service| service.newest().list_user_names().next().is_some())
+    }
+
     pub(crate) fn is_builtin_role(&self, name: &str) -> bool {
         self.newest().is_builtin_role(name)
     }

@@ -1,0 +1,121 @@
+//! Keeps a member that lost its disk from coming back as an empty store of its own.
+//!
+//! The others refuse its new key, so it would never hear of them. They therefore visit the peer port of each silent member,
+//! and say whom they expect there. Invariants: only a store that was founded alone at this start, and still has no users
+//! or other members, stops serving; it stays stopped over restarts; no start waits for any of this.
+
+use super::asker::Asker;
+use super::config::Forming;
+use super::reception::{Expectation, Question, Reception};
+use super::{NodeError, setting};
+use crate::env::TaskSet;
+use crate::raft::{Consensus, Member};
+use crate::service::Service;
+use futures_util::future::join_all;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// In the data directory of a store that has stopped serving. It holds the reason.
+const FILE: &str = "WRONG-CLUSTER";
+const VISIT_EVERY: Duration = Duration::from_millis(500);
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The alarm of a store that goes on serving ends after this long without a visit.
+const ALARM_LASTS: Duration = Duration::from_secs(15);
+
+/// Runs until stopped.
+pub(super) async fn visit_silent_members(consensus: Consensus, asker: Asker, cluster_id: u64) {
+    loop {
+        tokio::time::sleep(VISIT_EVERY).await;
+        let visit = async |Member { name, peer_url, .. }| {
+            // Usually nobody listens there.
+            asker.ask(&peer_url, Question::Expect(Expectation { cluster_id, name })).await.ok();
+        };
+        // The address of a member that has never joined may be a typing error, and somebody else's store.
+        let silent = list_silent_members(&consensus).await.into_iter();
+        join_all(silent.filter(|member| !member.incarnation.is_expected()).map(visit)).await;
+    }
+}
+
+/// The leader visits. Without one, everybody does.
+async fn list_silent_members(consensus: &Consensus) -> Vec<Member> {
+    if let Some(states) = consensus.member_states_here() {
+        return states.into_iter().filter(|state| !state.in_reach).map(|state| state.member).collect();
+    }
+    if consensus.state().leader.is_some() {
+        return Vec::new();
+    }
+    let answers = consensus.about_members(ASK_TIMEOUT).await;
+    consensus.members().into_iter().filter(|(id, _)| !answers.contains_key(id)).map(|(_, member)| member).collect()
+}
+
+/// Returns why this store stopped serving in an earlier run, if it did.
+///
+/// # Errors
+/// The settings now name a cluster. They would be ignored, because the directory is not empty.
+pub(super) fn load_reason(data_dir: &Path, forming: &Forming) -> Result<Option<String>, NodeError> {
+    let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
+    if *forming != Forming::Alone {
+        return Err(setting(format!(
+            "{} holds a separate store that was founded by mistake\nhint: empty that directory, then run this command again",
+            data_dir.display()
+        )));
+    }
+    tracing::error!("{reason}");
+    Ok(Some(reason))
+}
+
+/// Acts on the visits of another cluster.
+pub(super) struct Guard {
+    pub(super) reception: Reception,
+    pub(super) consensus: Consensus,
+    pub(super) service: Service,
+    pub(super) tasks: TaskSet,
+    pub(super) data_dir: PathBuf,
+    pub(super) was_founded_alone_now: bool,
+    /// Cancelled to make connected clients go elsewhere.
+    pub(super) disconnect: CancellationToken,
+}
+
+impl Guard {
+    pub(super) async fn run(self) {
+        let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
+        while self.service.why_out_of_service().is_none() {
+            let was_alarmed =
+                std::mem::replace(&mut is_alarmed, tokio::time::timeout(ALARM_LASTS, visits.changed()).await.is_ok());
+            self.service.set_wrong_cluster_alarm(is_alarmed);
+            let visit = visits.borrow_and_update().clone().filter(|_| is_alarmed && !was_alarmed);
+            let Some(Expectation { cluster_id, name }) = visit else { continue };
+            let problem = format!(
+                "cluster {cluster_id:016x} expects its member {name:?} at this address, but this is a separate store"
+            );
+            let remedy = "If that member lost its disk, stop this process, empty its data directory, and run `tenure member replace` for it";
+            if self.is_established() {
+                tracing::warn!("{problem}. {remedy}");
+            } else {
+                self.stop_serving(format!("{problem}, so it has stopped serving. {remedy}. To keep this store, delete {FILE} in its data directory and restart it")).await;
+            }
+        }
+    }
+
+    fn is_established(&self) -> bool {
+        !self.was_founded_alone_now || self.consensus.members().len() > 1 || self.service.has_users()
+    }
+
+    async fn stop_serving(&self, reason: String) {
+        tracing::error!("{reason}");
+        self.service.take_out_of_service(reason.clone());
+        self.disconnect.cancel();
+        let dir = self.data_dir.clone();
+        let saved = self.tasks.blocking(move || {
+            let mut file = std::fs::File::create(dir.join(FILE))?;
+            file.write_all(reason.as_bytes())?;
+            file.sync_all()?;
+            std::fs::File::open(dir)?.sync_all()
+        });
+        if let Some(Err(error)) = saved.await {
+            tracing::error!(%error, "{FILE} could not be written: this store would serve again after a restart");
+        }
+    }
+}

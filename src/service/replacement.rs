@@ -1,0 +1,75 @@
+//! Prepares for a new member to take a voter's place, also under the voter's own name and address.
+//!
+//! Invariants: the voters do not change here, so the cluster tolerates as much as before; every step can be repeated
+//! after an interruption. It must not know how the new member is started.
+
+use super::{Context, MemberPatch, MemberStanding, NewMember, Service};
+use crate::model::{Failure, Rejection};
+use crate::raft::Member;
+
+/// Names are unique, so a voter whose successor keeps its name gets this suffix until the swap.
+const OUTGOING_SUFFIX: &str = "-replaced";
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Replacement {
+    pub(crate) old: u64,
+    /// A learner.
+    pub(crate) new: u64,
+    pub(crate) has_joined: bool,
+}
+
+impl Service {
+    /// Finds the voter that is to go, and the name that it had before any replacement began.
+    pub(crate) fn find_outgoing(&self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+        let consensus = &self.inner.parts.consensus;
+        let find_voter = |name: &str| consensus.find_member(name).filter(|(id, _)| consensus.voters().contains(id));
+        let Some((id, member)) =
+            find_voter(id_or_name).or_else(|| find_voter(&format!("{id_or_name}{OUTGOING_SUFFIX}")))
+        else {
+            let is_learner = consensus.find_member(id_or_name).is_some();
+            return Err(if is_learner {
+                Rejection::NotAVoter(id_or_name.to_owned())
+            } else {
+                Rejection::MemberNotFound(id_or_name.to_owned())
+            }
+            .into());
+        };
+        let name = member.name.strip_suffix(OUTGOING_SUFFIX).unwrap_or(&member.name).to_owned();
+        Ok((id, Member { name, ..member }))
+    }
+
+    /// Adds the new member as a learner, unless it is one already.
+    pub(crate) async fn prepare_replacement(
+        &self,
+        context: &Context,
+        old: &str,
+        new: NewMember,
+    ) -> Result<Replacement, Failure> {
+        context.changes_member(old)?;
+        context.changes_member(&new.name)?;
+        self.barrier(context).await?;
+        let (old, outgoing) = self.find_outgoing(old)?;
+        let old_id = format!("{old:x}");
+        let namesake = self.inner.parts.consensus.find_member(&new.name);
+        if let Some((id, known)) = &namesake
+            && *id != old
+            && known.peer_url == new.peer_url
+        {
+            return Ok(Replacement { old, new: *id, has_joined: !known.incarnation.is_expected() });
+        }
+        if namesake.is_some_and(|(id, _)| id == old) {
+            if outgoing.peer_url == new.peer_url
+                && self.cluster_member(&old_id).await?.body.standing != MemberStanding::Unreachable
+            {
+                let problem = format!(
+                    "{} is still running at that address: stop it first, or name another host for the new member",
+                    new.name
+                );
+                return Err(Rejection::Invalid { field: "peer_url".to_owned(), problem }.into());
+            }
+            let patch = MemberPatch { name: Some(format!("{}{OUTGOING_SUFFIX}", new.name)), ..MemberPatch::default() };
+            self.patch_member(context, &old_id, patch).await?;
+        }
+        Ok(Replacement { old, new: self.add_member(context, new).await?.body.id, has_joined: false })
+    }
+}
