@@ -77,6 +77,19 @@ async fn a_lost_disk_is_replaced_by_the_commands_as_printed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_newcomer_that_listens_everywhere_keeps_the_url_it_was_added_with() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    let new = cluster.prepare();
+    let (address, url) = (cluster.client_address(0), cluster.peer_url(new));
+    tenure(&address, &["member", "add", "n2", &url]).exits(0);
+    let listen = url.replace("http://127.0.0.1", "0.0.0.0");
+    cluster.launch_typed(new, &format!("tenure serve --listen-peer {listen} --join {}", cluster.peer_url(0)), "");
+    cluster.ready(&[new]).await;
+    let members = tenure(&address, &["member", "ls"]).exits(0).out;
+    assert!(members.contains(&url), "{members}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_empty_store_at_a_members_address_stops_serving() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.kill(2);

@@ -18,6 +18,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant, RaftMetrics, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -37,6 +38,12 @@ fn settled_voters(metrics: &Metrics) -> Result<BTreeSet<MemberId>, Failure> {
         [voters] => Ok(voters.clone()),
         _ => Err(Rejection::ChangeInProgress.into()),
     }
+}
+
+/// Whether `url` means all of a host's addresses, at the port of `known`.
+fn is_wildcard_for(url: &str, known: &str) -> bool {
+    let address = url.split_once("://").and_then(|(_, address)| address.parse::<SocketAddr>().ok());
+    address.is_some_and(|address| address.ip().is_unspecified() && known.ends_with(&format!(":{}", address.port())))
 }
 
 fn behind(lag_entries: u64, reachable: bool) -> Failure {
@@ -154,10 +161,14 @@ impl Consensus {
         if !is_same || known.iter().any(|(other_id, other)| *other_id != id && other.name == member.name) {
             return Err(Rejection::MemberExists(member.name).into());
         }
-        let member = match other.incarnation.is_to_vote() {
+        let mut member = match other.incarnation.is_to_vote() {
             true => Member { incarnation: member.incarnation.to_vote(), ..member },
             false => member,
         };
+        // Without `advertise-peer`, a newcomer knows only where it listens. The URL it was added with reaches it.
+        if is_wildcard_for(&member.peer_url, &other.peer_url) {
+            member.peer_url.clone_from(&other.peer_url);
+        }
         if *other != member {
             self.submit(ChangeMembers::SetNodes([(id, member)].into())).await?;
         }
