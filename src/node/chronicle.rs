@@ -39,6 +39,10 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
             told.leader((leader, state.term), leader == state.id, was_offered);
             continue;
         }
+        // A member whose disk hangs cannot follow a leader, and has logged that cause already.
+        if consensus.disk_stalled().is_some() {
+            continue;
+        }
         silent += pause;
         if silent >= election_max * PATIENCE {
             let answered = consensus.about_members(LOOK_FOR_QUORUM).await;

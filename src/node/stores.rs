@@ -101,15 +101,13 @@ struct WriteTimes {
 impl Observer for WriteTimes {
     fn started(&self) {
         self.stall.write_began();
-    }
-
-    fn syncing(&self) {
         *self.begun.lock() = Some(self.clock.monotonic());
     }
 
     fn finished(&self, bytes: usize) {
         self.stall.write_ended();
-        if let Some(begun) = self.begun.lock().take() {
+        // The time includes `write`, where a frozen or throttled disk blocks. Upkeep of files has no bytes, and is no flush.
+        if let Some(begun) = self.begun.lock().take().filter(|_| bytes > 0) {
             self.metrics.wal_fsync.observe(self.clock.monotonic().saturating_sub(begun).as_secs_f64());
         }
         self.metrics.wal_bytes.inc_by(u64::try_from(bytes).unwrap_or(u64::MAX));

@@ -126,7 +126,7 @@ impl Metrics {
             registry.register_with_unit(name, help, Unit::Seconds, metric.clone());
             metric
         };
-        let wal_fsync = seconds("wal_fsync_duration", "Time of one fdatasync of the log");
+        let wal_fsync = seconds("wal_fsync_duration", "Time of one flush of the log: its write and fdatasync");
         let apply_duration = seconds("apply_duration", "Time to apply one log entry");
         let engine_commit = seconds("engine_commit_duration", "Time of one engine write");
         let snapshot_build = seconds("snapshot_build_duration", "Time to write one snapshot");

@@ -94,6 +94,24 @@ fn a_stalled_disk_refuses_at_once_and_heals() {
 }
 
 #[test]
+fn a_blocked_write_shows_in_the_flush_metric() {
+    let scratch = tempfile::tempdir().unwrap();
+    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &[]);
+    let server = setup.start();
+    let mut client = setup.client();
+    let before = metric(&mut client, "tenure_wal_fsync_duration_seconds_sum");
+    let injection = match Injection::attach(server.pid(), "pwrite64:delay_enter=900000:when=1", scratch.path()) {
+        Ok(injection) => injection,
+        Err(why) => return skipped("blocked write", &why),
+    };
+    put_some(&mut client, "slow", 1, 100);
+    drop(injection);
+    let seconds = metric(&mut client, "tenure_wal_fsync_duration_seconds_sum") - before;
+    assert!(seconds >= 0.9, "flushes took {seconds} s");
+    server.stop();
+}
+
+#[test]
 fn a_disk_that_stays_stalled_ends_the_process() {
     let scratch = tempfile::tempdir().unwrap();
     let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--disk-stall-abort=3s"]);

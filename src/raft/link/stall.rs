@@ -97,8 +97,8 @@ pub(crate) async fn watch(stall: DiskStall, raft: Arc<impl HandOver>, metrics: M
         if matches!(step, Step::Begins | Step::Urge) {
             // Raft itself may be waiting for the disk: the watch goes on without it.
             let handed_over = tokio::time::timeout(after, raft.hand_over()).await;
-            if handed_over == Ok(true) {
-                tracing::warn!("another member has been asked to lead");
+            if handed_over == Ok(true) && step == Step::Begins {
+                tracing::info!("another member has been asked to lead");
             }
         }
     }
@@ -186,6 +186,28 @@ mod tests {
             self.0.fetch_add(1, Ordering::SeqCst);
             true
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_stall_logs_one_warning_and_its_end() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
+        // With a single subscriber, tracing lets a test on another thread disable the call sites for this one.
+        let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+        let _guard = tracing::subscriber::set_default(subscriber);
+        let ((clock, stall), tasks) = (manual(None), TaskSet::new());
+        let (raft, metrics) = (Arc::new(Heirs::default()), Metrics::new(&mut Registry::default()));
+        tasks.spawn_until_stop("stall watch", watch(stall.clone(), raft, metrics, Arc::new(|_: &Fault| {})));
+        stall.write_began();
+        for _ in 0..50 {
+            clock.advance(AFTER);
+            tokio::time::sleep(AFTER).await;
+        }
+        stall.write_ended();
+        tokio::time::sleep(AFTER).await;
+        let log = std::fs::read_to_string(log.path()).unwrap();
+        assert_eq!((log.matches("WARN").count(), log.lines().count()), (2, 3), "{log}");
+        assert!(tasks.stop(LIMIT).await);
     }
 
     #[tokio::test(start_paused = true)]
