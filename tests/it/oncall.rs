@@ -55,7 +55,7 @@ async fn nothing_needs_doing_until_members_are_missing() {
     let (told, _) = doctor(&left[0]);
     let missing = said(&told, "unreachable");
     assert!(missing["problem"].as_str().unwrap().contains("if another voter fails"), "{missing}");
-    assert!(missing["command"].as_str().unwrap().starts_with(&format!("tenure member replace {name} ")), "{missing}");
+    assert_eq!(missing["command"], format!("tenure member replace {name}"));
     let lines = tenure(&left[0], &["-o", "ndjson", "doctor"]).exits(10).out;
     let first_line: Value = serde_json::from_str(lines.lines().next().unwrap()).unwrap();
     assert_eq!(first_line["check"], "unreachable", "the most urgent comes first: {lines}");
@@ -66,6 +66,55 @@ async fn nothing_needs_doing_until_members_are_missing() {
         .await;
     let text = tenure(&left[0], &["doctor"]).exits(10).out;
     assert!(text.starts_with("NOW   there is no quorum: 1 of 3 voters answer"), "{text}");
+    assert!(!text.contains("member replace"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_store_at_a_members_address_is_reported_first() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let (member, stranger) = (cluster.client_address(0), cluster.client_address(2));
+    cluster.kill(2);
+    // Its peer port differs, so nobody tells it and it raises no alarm. The shell drops the usual `--listen-client`.
+    let setup = format!(r#"shift 3; set -- serve --name n3 --listen-client {stranger} "$@"; exec"#);
+    let _stranger = Node::start_in_shell(&Data::fresh(), &setup).await;
+    eventually("n3 is missed", LONG, async || {
+        doctor(&member).0["findings"][0]["command"] == "tenure member replace n3"
+    })
+    .await;
+    for endpoints in [member.clone(), format!("{stranger},{member}"), format!("{member},{stranger}")] {
+        let (told, found) = doctor(&endpoints);
+        assert_eq!(found[0], ("now".into(), "wrong-cluster".into()), "{told}");
+        assert_eq!(told["members"][2], json!({"name": "n3", "examined": false}), "{told}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_handshake_is_blamed_on_the_certificate() {
+    let scratch = tempfile::tempdir().unwrap();
+    let path = |name: &str| scratch.path().join(name).display().to_string();
+    let issue = |dir: &str, arguments: &[&str]| {
+        tenure("127.0.0.1:1", &[&["cert", "issue", "--init", "--dir", &path(dir)], arguments].concat()).exits(0);
+    };
+    issue("a", &["--server", "n1"]);
+    issue("a", &["--client", "ann", "--lasts", "1s"]);
+    issue("b", &["--client", "ann"]);
+    let (cert, key, ca) = (path("a/n1.crt"), path("a/n1.key"), path("a/ca.crt"));
+    let flags = ["--tls-cert", &cert, "--tls-key", &key, "--tls-client-ca", &ca];
+    let node = Node::start_secured(&Data::fresh(), &flags).await;
+    let expect = async |ca: &str, client: &str, advice: &str| {
+        let (ca, cert, key) = (path(ca), path(&format!("{client}.crt")), path(&format!("{client}.key")));
+        eventually(advice, LONG, async || {
+            let url = format!("https://{}", node.address());
+            let text = tenure(&url, &["doctor", "--ca", &ca, "--cert", &cert, "--key", &key]).out;
+            text.contains(advice) && !text.contains("--endpoints")
+        })
+        .await;
+    };
+    expect("b/ca.crt", "a/ann", "pass the CA").await;
+    expect("a/ca.crt", "b/ann", "add your CA").await;
+    expect("a/ca.crt", "a/ann", "renew your client certificate").await;
+    issue("a", &["--server", "n1", "--lasts", "5s"]);
+    expect("a/ca.crt", "a/ann", "renew the member's certificate").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -138,7 +187,7 @@ async fn who_may_not_see_settings_is_told_what_it_takes() {
     let node = secured().await;
     for refused in [tenure(&node.url(), &["doctor"]), run_as(&node, "ann:annpw", &["doctor"])] {
         let refused = refused.exits(6);
-        assert!(refused.error.contains("the role `operator` or `root`") && refused.out.is_empty(), "{}", refused.error);
+        assert!(refused.error.contains("the role `on-call` or `root`") && refused.out.is_empty(), "{}", refused.error);
     }
     run_as(&node, "olga:olgapw", &["doctor"]).exits(0);
     run_as(&node, "root:rootpw", &["doctor"]).exits(0);

@@ -11,17 +11,19 @@ use super::look::Examined;
 
 type Check = fn(&Examined) -> Vec<Finding>;
 
-/// Of those that are equally urgent, the first here come first.
+/// Equally urgent findings keep this order, which puts causes before their consequences.
 const CHECKS: &[Check] = &[
+    reach::strangers,
     reach::split,
+    care::certificates,
+    care::handshakes,
+    room::disk_stalls,
+    room::growth,
     reach::quorum,
     reach::members,
     reach::state,
-    room::growth,
-    room::disk_stalls,
-    care::certificates,
-    reach::lag,
     room::flushes,
+    reach::lag,
     reach::clocks,
     care::access,
     care::backups,

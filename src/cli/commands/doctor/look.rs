@@ -1,12 +1,12 @@
 //! Asks every member for what it knows of itself, twice with a pause between: some things only count if they last.
 
-use super::members::{Found, Known, Place, View, unless_denied, view};
+use super::members::{Found, Known, Place, Stranger, View, unless_denied, view};
 use super::page::Page;
 use crate::cli::commands::listing::{items, text};
 use crate::cli::commands::rights::ask_who;
 use crate::cli::exit::CliError;
 use crate::cli::session::Session;
-use crate::client::{Endpoint, Error, Method, Request};
+use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::env::{host_time, parse_moment};
 use futures_util::future::{join, join_all};
 use serde::Deserialize;
@@ -23,6 +23,7 @@ pub(super) struct Examined {
     pub(super) members: Vec<Member>,
     /// Endpoints of whom nobody knows which members they are.
     pub(super) silent: Vec<(String, String)>,
+    pub(super) strangers: Vec<Stranger>,
     pub(super) has_authentication: bool,
     /// Users, and claims of the identity provider, that have the ready role `operator`.
     pub(super) operators: Vec<String>,
@@ -36,6 +37,8 @@ pub(super) struct Member {
     pub(super) own: Option<Own>,
     /// Why there is nothing of its own.
     pub(super) silence: String,
+    /// The id of another cluster that answers at this member's client URL.
+    pub(super) other_cluster: Option<String>,
 }
 
 /// What a member says of itself.
@@ -53,6 +56,8 @@ pub(super) struct Own {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Status {
+    pub(super) id: String,
+    pub(super) cluster_id: String,
     pub(super) name: String,
     pub(super) leader: Option<String>,
     pub(super) is_leader: bool,
@@ -123,23 +128,24 @@ impl Examined {
 /// # Errors
 /// Whoever asks may not see the settings.
 pub(super) async fn look(session: &Session, found: Found) -> Result<Examined, CliError> {
-    let Found { view: first, places, silent } = found;
+    let Found { view: first, places, silent, strangers } = found;
     let silent = silent.into_iter().map(|(endpoint, why)| (endpoint.base().to_owned(), why)).collect();
-    let members = join_all(places.iter().map(|place| member(session, place))).await;
+    let members = join_all(places.iter().map(|place| member(session, place, &first.id))).await;
     let mut members = members.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let answering = || places.iter().filter_map(|place| place.endpoint.as_ref().ok());
-    let later = view(session, answering()).await?.unwrap_or_default();
+    let examined = places.iter().zip(&members).filter(|(_, member)| member.own.is_some());
+    let answering: Vec<&Endpoint> = examined.filter_map(|(place, _)| place.endpoint.as_ref().ok()).collect();
+    let later = view(session, answering.iter().copied()).await?.unwrap_or_default();
     for member in &mut members {
         let lag = later.members.iter().find(|known| known.id == member.known.id);
         member.lag_later = lag.and_then(|known| known.lag_entries);
     }
-    let has_authentication = has_authentication(session, answering()).await;
+    let has_authentication = has_authentication(session, answering.into_iter()).await;
     let leader = places.iter().find(|place| has_authentication && later.leader.as_ref() == Some(&place.member.name));
     let operators = match leader.and_then(|place| place.endpoint.as_ref().ok()) {
         Some(endpoint) => list_operators(session, endpoint).await,
         None => Vec::new(),
     };
-    Ok(Examined { view: first, members, silent, has_authentication, operators })
+    Ok(Examined { view: first, members, silent, strangers, has_authentication, operators })
 }
 
 /// Returns nobody if the member is too old to tell.
@@ -151,19 +157,30 @@ async fn list_operators(session: &Session, endpoint: &Endpoint) -> Vec<String> {
     grants.flat_map(|grant| [&grant["users"], &grant["oidc_claims"]]).flat_map(items).map(text).collect()
 }
 
-async fn member(session: &Session, place: &Place) -> Result<Member, CliError> {
-    let known = place.member.clone();
-    let own = match &place.endpoint {
-        Ok(endpoint) => own(session, endpoint).await,
-        Err(why) => return Ok(Member { known, silence: why.clone(), ..Member::default() }),
+async fn member(session: &Session, place: &Place, cluster_id: &str) -> Result<Member, CliError> {
+    let member = Member { known: place.member.clone(), ..Member::default() };
+    let endpoint = match &place.endpoint {
+        Ok(endpoint) => endpoint,
+        Err(why) => return Ok(Member { silence: why.clone(), ..member }),
     };
-    match own {
-        Ok(own) => Ok(Member { known, own: Some(own), ..Member::default() }),
-        Err(error) => Ok(Member { known, silence: unless_denied(error)?, ..Member::default() }),
-    }
+    let silence = match status(session, endpoint).await {
+        Ok((status, _)) if status.cluster_id != cluster_id => {
+            return Ok(Member { other_cluster: Some(status.cluster_id), ..member });
+        }
+        Ok((status, _)) if status.id != member.known.id => format!("the member at its address is {}", status.name),
+        Ok((_, clock)) => match own(session, endpoint, clock).await {
+            Ok(own) => return Ok(Member { own: Some(own), ..member }),
+            Err(error) => unless_denied(error)?,
+        },
+        Err(error) if error.kind() == Kind::Denied && member.known.state == "unreachable" => {
+            "the store at its address refuses your credentials, and may belong to another cluster".to_owned()
+        }
+        Err(error) => unless_denied(error)?,
+    };
+    Ok(Member { silence, ..member })
 }
 
-async fn own(session: &Session, endpoint: &Endpoint) -> Result<Own, Error> {
+async fn own(session: &Session, endpoint: &Endpoint, first: Reading) -> Result<Own, Error> {
     let ask = |path: &str| {
         let request = Request::new(Method::Get, path);
         async move { session.client.send_to(endpoint, &request).await }
@@ -173,7 +190,6 @@ async fn own(session: &Session, endpoint: &Endpoint) -> Result<Own, Error> {
     struct Settings {
         settings: Vec<Setting>,
     }
-    let (_, first) = status(session, endpoint).await?;
     let Settings { settings } = ask("/v1/config").await?.json()?;
     let before = page().await?;
     tokio::time::sleep(PAUSE).await;

@@ -7,6 +7,7 @@ use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
 use crate::net::tls::ClientFiles;
 use futures_util::future::join_all;
 use serde::Deserialize;
+use std::net::SocketAddr;
 
 /// The cluster as one of its members sees it.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -44,6 +45,16 @@ pub(in crate::cli::commands) struct Found {
     pub(in crate::cli::commands) view: View,
     pub(in crate::cli::commands) places: Vec<Place>,
     pub(in crate::cli::commands) silent: Vec<(Endpoint, String)>,
+    pub(super) strangers: Vec<Stranger>,
+}
+
+/// A store at a named endpoint that does not belong to the cluster.
+#[derive(Debug, Clone)]
+pub(super) struct Stranger {
+    pub(super) url: String,
+    pub(super) cluster_id: String,
+    /// Whether a cluster has told it that it runs at a member's address.
+    pub(super) is_misplaced: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -51,6 +62,15 @@ struct Who {
     id: String,
     leader: Option<String>,
     is_leader: bool,
+    cluster_id: String,
+    #[serde(default)]
+    alarms: Vec<String>,
+}
+
+impl Who {
+    fn is_misplaced(&self) -> bool {
+        self.alarms.iter().any(|alarm| alarm == "wrong-cluster")
+    }
 }
 
 /// With what it takes, if that is what was missing.
@@ -68,18 +88,38 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
     let named = session.client.endpoints();
     let answers = join_all(named.iter().map(|endpoint| session.client.send_to(endpoint, &status))).await;
     let (mut here, mut silent): (Vec<(Who, Endpoint)>, _) = (Vec::new(), Vec::new());
+    let mut denials = Vec::new();
     for (endpoint, answer) in named.iter().zip(answers) {
         match answer.and_then(|answer| answer.json::<Who>()) {
-            Ok(who) if here.iter().any(|(known, _)| known.id == who.id) => {}
+            Ok(who) if here.iter().any(|(known, _)| known.id == who.id && known.cluster_id == who.cluster_id) => {}
             Ok(who) => here.push((who, endpoint.clone())),
+            Err(error) if error.kind() == Kind::Denied => denials.push((endpoint, error)),
             Err(error) => silent.push((endpoint.clone(), unless_denied(error)?)),
         }
     }
     // Who is cut off takes the others for lost.
     here.sort_by_key(|(who, _)| (!who.is_leader, who.leader.is_none()));
-    let Some(mut view) = view(session, here.iter().map(|(_, endpoint)| endpoint)).await? else {
-        return Ok(Found { silent, ..Found::default() });
-    };
+    let mut view = choose_cluster(session, &here).await?;
+    for member in &mut view.members {
+        if let Some(url) = resolve_wildcard(&member.client_url, &member.peer_url) {
+            member.client_url = url;
+        }
+    }
+    // Another store at a lost member's address has other users. Any other denial is the cluster's.
+    let is_lost =
+        |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
+    if let Some((_, denial)) = denials.into_iter().find(|(endpoint, _)| !is_lost(endpoint.base())) {
+        return Err(denial.into());
+    }
+    let strangers = here
+        .extract_if(.., |(who, _)| who.cluster_id != view.id)
+        .filter(|(who, _)| who.is_misplaced() || !view.members.is_empty())
+        .map(|(who, endpoint)| Stranger {
+            url: endpoint.base().to_owned(),
+            is_misplaced: who.is_misplaced(),
+            cluster_id: who.cluster_id,
+        })
+        .collect();
     view.members.sort_by(|a, b| a.name.cmp(&b.name));
     let place = |member: &Known| {
         let named = here.iter().find(|(who, _)| who.id == member.id).map(|(_, endpoint)| Ok(endpoint.clone()));
@@ -87,7 +127,32 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
     };
     let places = view.members.iter().map(place).collect();
     silent.retain(|(endpoint, _)| !view.members.iter().any(|member| member.client_url == endpoint.base()));
-    Ok(Found { view, places, silent })
+    Ok(Found { view, places, silent, strangers })
+}
+
+/// Without `advertise-client`, a member that listens on all addresses advertises `0.0.0.0`. Its peer host reaches it.
+pub(super) fn resolve_wildcard(client_url: &str, peer_url: &str) -> Option<String> {
+    let (scheme, address) = client_url.split_once("://")?;
+    let address = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified())?;
+    let (host, _) = peer_url.split_once("://")?.1.rsplit_once(':')?;
+    Some(format!("{scheme}://{host}:{}", address.port()))
+}
+
+/// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk
+/// may have founded a cluster of one, where it leads and sees nothing wrong.
+async fn choose_cluster(session: &Session, answers: &[(Who, Endpoint)]) -> Result<View, CliError> {
+    let mut largest = View::default();
+    for (who, endpoint) in answers {
+        if who.cluster_id == largest.id {
+            continue;
+        }
+        let Some(view) = view(session, std::iter::once(endpoint)).await? else { continue };
+        let is_stray = who.is_misplaced() && view.members.len() == 1;
+        if !is_stray && view.members.len() > largest.members.len() {
+            largest = view;
+        }
+    }
+    Ok(largest)
 }
 
 /// What the first of them says that answers.

@@ -64,6 +64,40 @@ pub(super) fn certificates(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
+/// Members and endpoints that could not be examined because of a certificate.
+pub(super) fn handshakes(examined: &Examined) -> Vec<Finding> {
+    let finding = |target: &str, why: &str| {
+        let problem = format!("TLS to {target} fails: {why}");
+        Some(Finding::new(Level::Now, "certificate", problem).advice(advise_on_handshake(why)?))
+    };
+    let members = examined
+        .members
+        .iter()
+        .filter_map(|member| Some(finding(&member.known.name, &member.silence)?.of([&member.known.name])));
+    members.chain(examined.silent.iter().filter_map(|(endpoint, why)| finding(endpoint, why))).collect()
+}
+
+/// Returns the remedy if a connection failed because of a certificate. The phrases are those of `net::tls`.
+pub(super) fn advise_on_handshake(failure: &str) -> Option<&'static str> {
+    const REMEDIES: &[(&str, &str)] = &[
+        (
+            "the certificate ended",
+            "renew the member's certificate (`tenure cert issue --server NAME --san HOST`) and replace its tls-cert and \
+             tls-key files; it reads them within a second, without a restart",
+        ),
+        (
+            "shown to it has ended",
+            "renew your client certificate (`tenure cert issue --client USER`), and pass it with --cert and --key",
+        ),
+        (
+            "does not trust the authority",
+            "use a client certificate from a CA in the member's tls-client-ca, or add your CA to that file",
+        ),
+        ("is not trusted here", "pass the CA that issued the member's certificate with --ca"),
+    ];
+    REMEDIES.iter().find(|(phrase, _)| failure.contains(phrase)).map(|(_, remedy)| *remedy)
+}
+
 fn ending(name: &str, Certificate { usage, subject, not_after }: &Certificate, now: u64) -> Option<Finding> {
     let left = parse_moment(not_after)?.saturating_sub(now);
     let (level, when) = match Duration::from_millis(left) {
@@ -73,7 +107,7 @@ fn ending(name: &str, Certificate { usage, subject, not_after }: &Certificate, n
         _ => return None,
     };
     let problem = format!("the {usage} certificate of {name} ({subject}) {when}");
-    let advice = "put a new one in its place; it is taken within a second, without a restart";
+    let advice = "renew it and replace its files; the member reads them within a second, without a restart";
     Some(Finding::new(level, "certificate", problem).of([name]).advice(advice))
 }
 

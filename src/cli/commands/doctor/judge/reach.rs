@@ -1,5 +1,6 @@
 //! Who is there, who votes, and whether they agree: on the state, the time and the release.
 
+use super::care::advise_on_handshake;
 use crate::cli::commands::doctor::finding::{Finding, Level, and};
 use crate::cli::commands::doctor::look::{Examined, Member, Own, Reading};
 use crate::client::quote;
@@ -27,9 +28,62 @@ fn is_led(own: &Own) -> bool {
     own.status.leader.is_some()
 }
 
+fn has_leader(examined: &Examined) -> bool {
+    examined.own().any(|(_, own)| is_led(own))
+}
+
+/// An interrupted replacement leaves `NAME-replaced` behind, and the original command resumes it.
+fn replace_command(name: &str) -> String {
+    format!("tenure member replace {}", quote(name.strip_suffix("-replaced").unwrap_or(name).as_bytes()))
+}
+
+/// Stores of another cluster, at a member's address or at a named endpoint.
+pub(super) fn strangers(examined: &Examined) -> Vec<Finding> {
+    let misplaced = |store: &str| {
+        let problem =
+            format!("{store} runs at the address of another cluster's member, and does not have that cluster's data");
+        Finding::new(Level::Now, "wrong-cluster", problem).advice(
+            "its log names that cluster: run doctor there. If this is a member that lost its disk, stop it, empty its data \
+             directory, and run `tenure member replace NAME` against that cluster",
+        )
+    };
+    let mut findings: Vec<Finding> = examined.members.iter().filter_map(|member| displaced(examined, member)).collect();
+    for stranger in &examined.strangers {
+        if examined.members.iter().any(|member| member.other_cluster.as_ref() == Some(&stranger.cluster_id)) {
+            continue;
+        }
+        findings.push(if stranger.is_misplaced {
+            misplaced(&format!("the store at {}", stranger.url))
+        } else {
+            let problem =
+                format!("{} belongs to cluster {}, not to {}", stranger.url, stranger.cluster_id, examined.view.id);
+            Finding::new(Level::Now, "wrong-cluster", problem).advice("name the members of one cluster in --endpoints")
+        });
+    }
+    let alarmed = examined.own().filter(|(_, own)| own.has_alarm("wrong-cluster"));
+    findings.extend(alarmed.map(|(name, _)| misplaced(name).of([name])));
+    findings
+}
+
+fn displaced(examined: &Examined, member: &Member) -> Option<Finding> {
+    let (name, url, other) = (&member.known.name, &member.known.client_url, member.other_cluster.as_ref()?);
+    let problem = format!(
+        "another cluster ({other}) answers at the address of {name} ({url}): clients there do not see this cluster's data"
+    );
+    let finding = Finding::new(Level::Now, "wrong-cluster", problem).of([name]);
+    Some(if !has_leader(examined) {
+        finding.advice("if you made it with `tenure recover` or a restore, stop the former members. Otherwise stop it, and bring back a quorum")
+    } else if member.known.state == "unreachable" {
+        let advice = "stop it, empty its data directory (keep a copy if clients wrote there), and replace the member";
+        finding.advice(advice).command(replace_command(name))
+    } else {
+        finding.advice(format!("the other members still reach {name}: correct its advertise-client"))
+    })
+}
+
 /// Nobody leads.
 pub(super) fn quorum(examined: &Examined) -> Vec<Finding> {
-    if examined.own().any(|(_, own)| is_led(own)) || examined.members.is_empty() {
+    if has_leader(examined) || examined.members.is_empty() {
         return Vec::new();
     }
     let (up, down): (Vec<&Member>, Vec<&Member>) = examined.voters().partition(|member| member.own.is_some());
@@ -56,10 +110,10 @@ pub(super) fn quorum(examined: &Examined) -> Vec<Finding> {
 
 /// Those that do not answer, here or to each other.
 pub(super) fn members(examined: &Examined) -> Vec<Finding> {
-    let has_leader = examined.own().any(|(_, own)| is_led(own));
+    let has_leader = has_leader(examined);
     let mut findings: Vec<Finding> =
         examined.members.iter().filter_map(|member| missing(examined, member, has_leader)).collect();
-    for (endpoint, why) in &examined.silent {
+    for (endpoint, why) in examined.silent.iter().filter(|(_, why)| advise_on_handshake(why).is_none()) {
         let problem = format!("no member answers at {endpoint}: {why}");
         let advice = "if a member should run there, start it (`tenure serve`); otherwise correct --endpoints";
         findings.push(Finding::new(Level::Now, "endpoint", problem).advice(advice));
@@ -76,8 +130,16 @@ fn missing(examined: &Examined, member: &Member, has_leader: bool) -> Option<Fin
         }
         let problem =
             format!("{name} answers clients, but does not hear the leader: what it can still read may be old");
-        let advice = "look at the network between the members' peer ports, and at its log";
+        let advice = if own.has_alarm("slow-disk") {
+            "it follows the leader again once its disk answers"
+        } else {
+            "look at the network between the members' peer ports, and at its log"
+        };
         return Some(Finding::new(Level::Now, "cut-off", problem).of([name]).advice(advice));
+    }
+    // Other checks report these causes.
+    if member.other_cluster.is_some() || advise_on_handshake(&member.silence).is_some() {
+        return None;
     }
     if !is_lost && has_leader {
         let problem = format!("{name} was not looked at: {} ({})", member.silence, member.known.client_url);
@@ -90,15 +152,19 @@ fn missing(examined: &Examined, member: &Member, has_leader: bool) -> Option<Fin
         let advice = "start it again; it is a learner, so nothing else depends on it";
         return Some(Finding::new(Level::Soon, "unreachable", problem).of([name]).advice(advice));
     }
+    if !has_leader {
+        let advice =
+            "start it again on its data, or look at its host and network; members cannot be changed without a quorum";
+        return Some(Finding::new(Level::Now, "unreachable", problem).of([name]).advice(advice));
+    }
     let left = examined.voters().filter(|voter| voter.own.is_some() || voter.known.state != "unreachable").count();
     let spare = left.saturating_sub(majority(examined));
     let rest = match spare {
-        _ if !has_leader => String::new(),
         0 => "; if another voter fails, nothing can be written".to_owned(),
         spare => format!("; {spare} more may fail before nothing can be written"),
     };
     let advice = "start it again, or look at its host and network. If its disk is lost, let a new one take its place";
-    let command = format!("tenure member replace {} NEW-NAME http://HOST:2380", quote(name.as_bytes()));
+    let command = replace_command(name);
     Some(Finding::new(Level::Now, "unreachable", problem + &rest).of([name]).advice(advice).command(command))
 }
 

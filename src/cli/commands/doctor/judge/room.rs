@@ -23,19 +23,18 @@ const FILES: f64 = 16_384.0;
 
 /// Growth that is refused, or will be.
 pub(super) fn growth(examined: &Examined) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    // It is the same on all members.
-    if let Some((_, own)) = examined.leader().or_else(|| examined.own().next()) {
-        findings.extend(quota(own));
-    }
-    findings.extend(examined.own().filter_map(|(name, own)| disk(name, own)));
-    findings
+    let disks: Vec<Finding> = examined.own().filter_map(|(name, own)| disk(name, own)).collect();
+    let has_full_disk = disks.iter().any(|finding| finding.level == Level::Now);
+    // The quota is the same on all members.
+    let member = examined.leader().or_else(|| examined.own().next());
+    member.and_then(|(_, own)| quota(own, has_full_disk)).into_iter().chain(disks).collect()
 }
 
-fn quota(own: &Own) -> Option<Finding> {
+fn quota(own: &Own, has_full_disk: bool) -> Option<Finding> {
     let (used, quota) = (own.status.db_bytes_in_use, own.status.quota_bytes);
     let share = percent(used, quota);
-    let is_full = own.has_alarm("storage-full") && share >= QUOTA_PERCENT;
+    // Full disks raise the same alarm.
+    let is_full = own.has_alarm("storage-full") && share >= if has_full_disk { 99 } else { QUOTA_PERCENT };
     if !is_full && share < QUOTA_PERCENT {
         return None;
     }
@@ -61,10 +60,12 @@ fn disk(name: &str, own: &Own) -> Option<Finding> {
     if free >= needed {
         return None;
     }
-    let (level, outcome) = if free < reserve || own.has_alarm("storage-full") && free < reserve.saturating_mul(2) {
+    let (level, outcome) = if own.has_alarm("storage-full") && free < reserve.saturating_mul(2) {
         (Level::Now, "growth is refused until there is room")
+    } else if free < reserve || own.has_alarm("disk-low") {
+        (Level::Now, "writes go on while a majority has room, but this member ends if it uses up its reserve")
     } else {
-        (Level::Soon, "growth is refused below its reserve")
+        (Level::Soon, "it is close to its reserve")
     };
     let problem =
         format!("the disk of {name} has {} free of {}: {outcome} ({})", size(free), size(total), size(reserve));

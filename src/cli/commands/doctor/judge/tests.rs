@@ -3,7 +3,7 @@
 use super::judge;
 use crate::cli::commands::doctor::finding::{Finding, Level};
 use crate::cli::commands::doctor::look::{Certificate, Examined, Member, Own, Reading, Setting, Status};
-use crate::cli::commands::doctor::members::{Known, View};
+use crate::cli::commands::doctor::members::{Known, Stranger, resolve_wildcard};
 use crate::cli::commands::doctor::page::Page;
 use crate::node::config::KEYS;
 
@@ -58,10 +58,10 @@ fn cluster(count: usize) -> Examined {
             version: Some("0.2.0".to_owned()),
             lag_entries: Some(3),
         };
-        Member { known, lag_later: Some(5), own: Some(own(&name, at == 1)), silence: String::new() }
+        Member { known, lag_later: Some(5), own: Some(own(&name, at == 1)), ..Member::default() }
     };
     let members = (1..=count).map(member).collect();
-    Examined { operators: Vec::new(), view: View::default(), members, silent: Vec::new(), has_authentication: true }
+    Examined { members, has_authentication: true, ..Examined::default() }
 }
 
 fn of(examined: &mut Examined, at: usize) -> &mut Own {
@@ -160,7 +160,7 @@ fn what_runs_short() {
             |all| of(all, 2).status.disk_free_bytes = Some(100 << 20),
             Level::Now,
             "disk",
-            "until there is room (256.00 MiB)",
+            "writes go on while a majority has room",
         ),
         (|all| of(all, 2).status.alarms = vec!["slow-disk".to_owned()], Level::Now, "disk-stall", "n2"),
         (
@@ -312,6 +312,7 @@ fn a_lost_quorum_comes_first() {
         [(Level::Now, "no-quorum"), (Level::Now, "unreachable"), (Level::Now, "unreachable")]
     );
     assert!(findings[0].advice.contains("bring back n2 and n3"), "{}", findings[0].advice);
+    assert!(findings.iter().all(|finding| !finding.command.contains("replace")), "{findings:#?}");
     let mut split = cluster(3);
     for at in 1..=3 {
         let own = of(&mut split, at);
@@ -321,6 +322,53 @@ fn a_lost_quorum_comes_first() {
     let findings = judge(&split);
     assert_eq!(checks(&findings), [(Level::Now, "no-leader")]);
     assert!(findings[0].advice.contains("n1 does not reach n2 and n3"), "{}", findings[0].advice);
+}
+
+#[test]
+fn causes_come_before_consequences() {
+    let mut all = cluster(3);
+    let status = &mut of(&mut all, 3).status;
+    (status.leader, status.alarms) = (None, vec!["slow-disk".to_owned()]);
+    status.certificates = ends("2026-12-20T11:00:00Z");
+    assert_eq!(checks(&judge(&all)), ["certificate", "disk-stall", "cut-off"].map(|check| (Level::Now, check)));
+}
+
+#[test]
+fn full_disks_are_not_blamed_on_the_quota() {
+    let mut all = cluster(3);
+    (1..=3).for_each(|at| of(&mut all, at).status.alarms = vec!["storage-full".to_owned()]);
+    (2..=3).for_each(|at| of(&mut all, at).status.disk_free_bytes = Some(100 << 20));
+    of(&mut all, 1).status.db_bytes_in_use = 1_800 << 20;
+    let findings = judge(&all);
+    assert_eq!(checks(&findings), [(Level::Now, "disk"), (Level::Now, "disk"), (Level::Soon, "quota")]);
+    assert!(findings[0].problem.contains("growth is refused"), "{findings:#?}");
+}
+
+#[test]
+fn another_store_is_emptied_only_if_it_displaces_a_lost_member_of_a_working_cluster() {
+    let advice = |all: &Examined| {
+        let first = judge(all).remove(0);
+        assert_eq!(first.check, "wrong-cluster");
+        first.advice
+    };
+    let mut all = cluster(3);
+    all.strangers.push(Stranger { url: "http://x:1".to_owned(), cluster_id: "b".to_owned(), is_misplaced: false });
+    assert!(advice(&all).contains("--endpoints"));
+    (all.members[2].own, all.members[2].other_cluster) = (None, Some("b".to_owned()));
+    assert!(advice(&all).contains("advertise-client"));
+    lose(&mut all, 3);
+    assert!(advice(&all).contains("empty its data directory"));
+    assert_eq!(judge(&all).len(), 1);
+    lose(&mut all, 1);
+    of(&mut all, 2).status.leader = None;
+    assert!(advice(&all).contains("stop the former members"));
+}
+
+#[test]
+fn a_wildcard_client_url_gets_the_peer_host() {
+    assert_eq!(resolve_wildcard("https://0.0.0.0:2379", "http://n1:2380").unwrap(), "https://n1:2379");
+    assert_eq!(resolve_wildcard("http://[::]:2379", "http://[fd00::1]:2380").unwrap(), "http://[fd00::1]:2379");
+    assert_eq!(resolve_wildcard("https://10.0.0.1:2379", "http://n1:2380"), None);
 }
 
 #[test]
