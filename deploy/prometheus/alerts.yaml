@@ -13,17 +13,31 @@ groups:
             Nothing is watched. Name the job of the members so that it contains "tenure", and see whether service
             discovery finds them.
 
+      - alert: TenureMemberNotScraped
+        expr: up{job=~".*tenure.*"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}
+          description: >-
+            The member is down, unreachable, or its certificate has expired, and most alerts cannot fire for it.
+            Prometheus shows the error on its page of targets. Run `tenure doctor`.
+
+      # A member that hears a leader proves that there is a quorum, whatever Prometheus can reach.
       - alert: TenureInsufficientMembers
         expr: |
           sum without (instance, pod) (up{job=~".*tenure.*"})
             < (count without (instance, pod) (up{job=~".*tenure.*"}) + 1) / 2
+          unless max without (instance, pod) (
+            tenure_raft_has_leader unless ignoring (alarm) tenure_alarm{alarm="wrong-cluster"} == 1) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: A majority of {{ $labels.job }} does not answer
           description: >-
-            {{ $value }} answer, which is no majority, so nothing can be written. Start the others again on their data.
-            `tenure recover` is for members that are lost for good.
+            {{ if eq $value 0.0 }}No member can be scraped: the cluster is down, or only Prometheus cannot reach it.
+            {{- else }}The members that answer have no leader, so nothing can be written through them.{{ end }}
+            Run `tenure doctor`, and start stopped members on their data.
 
       - alert: TenureMembersDown
         expr: max without (instance, pod) (tenure_raft_member_reachable) == 0
@@ -33,7 +47,7 @@ groups:
           summary: Member {{ $labels.member }} of {{ $labels.job }} is down
           description: >-
             The leader has not heard from {{ $labels.member }} for five minutes, and fewer others may fail now. Start
-            it again on its data. If its disk is lost, use `tenure member replace`.
+            it again on its data. If its disk is lost, use `tenure member replace {{ $labels.member }}`.
 
       - alert: TenureNoLeader
         expr: tenure_raft_has_leader == 0
@@ -45,8 +59,14 @@ groups:
             It neither writes nor reads, but for stale reads. `tenure status` says which voters cannot be reached. If
             this is the only one without a leader, look at its connection to the peer ports of the others.
 
+      # Each restarted or new member excuses two changes: its hand-over, and the first leader that it sees.
       - alert: TenureLeaderChanges
-        expr: max without (instance, pod) (increase(tenure_raft_leader_changes_total[15m])) >= 4
+        expr: |
+          max without (instance, pod) (increase(tenure_raft_leader_changes_total[15m])) >= 4
+          unless max without (instance, pod) (increase(tenure_raft_leader_changes_total[15m]))
+            < 4 + 2 * count without (instance, pod) (
+              resets(process_cpu_seconds_total{job=~".*tenure.*"}[20m]) > 0
+              or (up{job=~".*tenure.*"} unless up{job=~".*tenure.*"} offset 20m))
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} had {{ $value | printf \"%.0f\" }} changes of leader in 15 minutes"
@@ -163,17 +183,26 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B left
           description: >-
-            Below `--disk-reserve-bytes`, writes that make the store grow are refused. Make room, or enlarge the
-            volume.
+            Make room, or enlarge the volume. Writes that grow the store need a majority of the voters with more than
+            `--disk-reserve-bytes` free.
+
+      - alert: TenureMemberDiskFull
+        expr: tenure_alarm{alarm="disk-low"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is below its reserve
+          description: >-
+            The cluster still accepts writes, through this member too. The member ends if its disk fills up. Make
+            room, or enlarge the volume.
 
       - alert: TenureStorageFull
-        expr: tenure_alarm{alarm="storage-full"} == 1
+        expr: max without (instance, pod) (tenure_alarm{alarm="storage-full"}) == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses writes for want of room"
+          summary: "{{ $labels.job }} refuses writes that grow the store"
           description: >-
-            The quota is reached or the disk is nearly full. Reads, deletes and compaction go on. Delete or compact,
-            raise `--quota-bytes`, or make room on the disk; the alarm then goes by itself.
+            The quota is reached, or too few voters have disk space; `tenure doctor` says which. Reads, deletes and
+            compaction go on. Delete or compact, raise `--quota-bytes`, or make room; the alarm then goes by itself.
 
       - alert: TenureSnapshotFailed
         expr: tenure_alarm{alarm="snapshot-failed"} == 1
@@ -211,6 +240,15 @@ groups:
             It refuses everything and takes the state of a peer by itself. Check its memory and disk, and keep its log
             for a report. If all members say this, no state has a majority. Then bring the missing members back, or
             remove those that are wrong.
+
+      - alert: TenureWrongCluster
+        expr: tenure_alarm{alarm="wrong-cluster"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} runs at the address of another cluster's member"
+          description: >-
+            Usually a member has lost its disk and started as an empty store. If `tenure doctor` confirms that, stop
+            it, empty its data directory, and run `tenure member replace NAME`.
 
       - alert: TenureSplitRestore
         expr: tenure_alarm{alarm="split-restore"} == 1
@@ -250,18 +288,23 @@ groups:
             One is due every day, so a restore takes long and needs every part of the log since. The log of the leader
             says why none is added. With another `--backup-every`, change this limit, too.
 
+      # An expired certificate fails the scrape, so these use the last known value while the member is a target.
       - alert: TenureCertificateExpiring
-        expr: tenure_alarm{alarm="certificate"} == 1
+        expr: last_over_time(tenure_alarm{alarm="certificate"}[7d]) == 1 and on (job, instance) up
         for: 10m
         labels: { severity: warning }
         annotations: &certificate
-          summary: A certificate of {{ $labels.instance }} ends soon
+          summary: A certificate of {{ $labels.instance }} ends soon or has ended
           description: >-
-            One ends within 14 days, or new files could not be taken. `tenure status` says which and why. Replace the
+            One ends within 14 days, or new files could not be taken. `tenure doctor` says which and why. Replace the
             files, and they are read within a second, without a restart.
 
       - alert: TenureCertificateExpiring
-        expr: (tenure_tls_certificate_expiry_timestamp_seconds > 0) - time() < 2 * 86400
+        expr: |
+          (
+            (last_over_time(tenure_tls_certificate_expiry_timestamp_seconds[7d]) > 0) - time() < 2 * 86400
+            or (last_over_time(tenure_tls_peer_certificate_expiry_timestamp_seconds[7d]) > 0) - time() < 2 * 86400
+          ) and on (job, instance) up
         labels: { severity: critical }
         annotations: *certificate
 

@@ -26,16 +26,105 @@ tests:
       - { series: 'tenure_raft_member_reachable{instance="n2", member="n3"}', values: 1x19 stale }
       - { series: 'tenure_raft_has_leader{instance="n3"}', values: 1x20 0x40 }
     promql_expr_test:
-      - { eval_time: 5m, expr: *firing }
+      - { eval_time: 4m, expr: *firing }
       - eval_time: 19m
         expr: *firing
         exp_samples:
           - { labels: '{alertname="TenureMembersDown", severity="warning"}', value: 1 }
+          - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n1"}', value: 1 }
       - eval_time: 23m
         expr: *firing
         exp_samples:
           - { labels: '{alertname="TenureInsufficientMembers", severity="critical"}', value: 1 }
+          - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureNoLeader", severity="critical", instance="n3"}', value: 1 }
+
+  - name: Failed scrapes do not prove a lost quorum
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 0x30 }
+      - { series: 'up{job="tenure", instance="n2"}', values: 0x30 }
+      - { series: 'up{job="tenure", instance="n3"}', values: 1x20 0x9 }
+      - { series: 'tenure_raft_has_leader{job="tenure", instance="n3"}', values: 1x10 0x9 stale }
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n2"}', value: 1 }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TenureInsufficientMembers
+        exp_alerts:
+          - exp_labels: { job: tenure, severity: critical }
+            exp_annotations:
+              summary: A majority of tenure does not answer
+              description: >-
+                The members that answer have no leader, so nothing can be written through them.
+                Run `tenure doctor`, and start stopped members on their data.
+      - eval_time: 25m
+        alertname: TenureInsufficientMembers
+        exp_alerts:
+          - exp_labels: { job: tenure, severity: critical }
+            exp_annotations:
+              summary: A majority of tenure does not answer
+              description: >-
+                No member can be scraped: the cluster is down, or only Prometheus cannot reach it.
+                Run `tenure doctor`, and start stopped members on their data.
+
+  - name: A rolling restart that always hits the leader sets off nothing, but later elections do
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 1x30 0 1x60 }
+      - { series: 'process_cpu_seconds_total{job="tenure", instance="n1"}', values: 900x30 stale 1x60 }
+      - { series: 'tenure_raft_leader_changes_total{job="tenure", instance="n1"}', values: 7x30 stale 1 2 2 3x30 4+1x9 }
+      - { series: 'up{job="tenure", instance="n2"}', values: 1x32 0 1x60 }
+      - { series: 'process_cpu_seconds_total{job="tenure", instance="n2"}', values: 900x32 stale 1x60 }
+      - { series: 'tenure_raft_leader_changes_total{job="tenure", instance="n2"}', values: 7x30 8 8 stale 1 2x40 }
+      - { series: 'up{job="tenure", instance="n3"}', values: 1x34 0 1x60 }
+      - { series: 'process_cpu_seconds_total{job="tenure", instance="n3"}', values: 900x34 stale 1x60 }
+      - { series: 'tenure_raft_leader_changes_total{job="tenure", instance="n3"}', values: 7x30 8 8 9 10 stale 1x40 }
+    promql_expr_test:
+      - { eval_time: 60m, expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])' }
+      - eval_time: 72m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureLeaderChanges", severity="warning"}', value: 1 }
+
+  - name: Certificate alerts outlast the scrapes, and end with the renewal
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 1x20 0x99 1x9 }
+      - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="certificate"}', values: 1x20 stale _x99 0x9 }
+      - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{job="tenure", instance="n1"}', values: 1200x20 stale _x99 9000000x9 }
+      - { series: 'up{job="tenure", instance="n2"}', values: 1x130 }
+      - { series: 'up{job="tenure", instance="n3"}', values: 1x130 }
+      - { series: 'tenure_tls_peer_certificate_expiry_timestamp_seconds{job="tenure", instance="n3"}', values: 1200x120 9000000x9 }
+      # A former member, which is no target any more.
+      - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{job="tenure", instance="n4"}', values: 1200x5 stale }
+    promql_expr_test:
+      - eval_time: 110m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureMemberNotScraped", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureCertificateExpiring", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureCertificateExpiring", severity="critical", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureCertificateExpiring", severity="critical", instance="n3"}', value: 1 }
+      - { eval_time: 125m, expr: *firing }
+
+  - name: One member's trouble is not the cluster's
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 1x9 }
+      - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="disk-low"}', values: 1x9 }
+      - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="storage-full"}', values: 0x9 }
+      - { series: 'tenure_alarm{job="tenure", instance="n2", alarm="wrong-cluster"}', values: 1x9 }
+    promql_expr_test:
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureMemberDiskFull", severity="warning", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureWrongCluster", severity="critical", instance="n2"}', value: 1 }
 
   - name: Leaders change
     interval: 1m
@@ -163,7 +252,7 @@ tests:
           - { labels: '{alertname="TenureQuotaLow", severity="critical", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureStoreGrowing", severity="warning", instance="n3"}', value: 1 }
           - { labels: '{alertname="TenureDiskLow", severity="warning", instance="n1"}', value: 1 }
-          - { labels: '{alertname="TenureStorageFull", severity="critical", instance="n1"}', value: 1 }
+          - { labels: '{alertname="TenureStorageFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="TenureSnapshotFailed", severity="warning", instance="n1"}', value: 1 }
 
   - name: Watches and leases lag
@@ -218,9 +307,9 @@ tests:
       - { series: 'tenure_backup_image_time_seconds{job="b", instance="n1"}', values: 0x3000 }
       - { series: 'tenure_alarm{instance="n1", alarm="backup-behind"}', values: 0x3000 }
       - { series: 'tenure_alarm{instance="n2", alarm="backup-behind"}', values: 0x9 1x20 0x3000 }
-      - { series: 'tenure_alarm{instance="n1", alarm="certificate"}', values: 1x3000 }
+      - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="certificate"}', values: 1x3000 }
       # One ends after two days and ten minutes, the other is none.
-      - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{instance="n1"}', values: 173400x3000 }
+      - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{job="tenure", instance="n1"}', values: 173400x3000 }
       - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{instance="n2"}', values: 0x3000 }
     promql_expr_test:
       - { eval_time: 9m, expr: *firing }
