@@ -275,8 +275,8 @@ groups:
         annotations:
           summary: The continuous backup of {{ $labels.job }} does not go on
           description: >-
-            The newest writes are in no backup, or no whole image can be added. `/readyz?verbose` of the leader says
-            why. Check the credentials, the room and the network of what `--backup-to` names.
+            The newest writes are in no backup, no whole image can be added, or the key is weak or lost.
+            `/readyz?verbose` of the leader names the cause.
 
       - alert: TenureBackupTooOld
         expr: time() - max without (instance, pod) (tenure_backup_image_time_seconds > 0) > 2 * 86400

@@ -3,7 +3,10 @@
 //! `image/INDEX-TERM-REVISION-TIME.snap` is the state after that log entry, `….proof` beside it says that it was read back.
 //! `log/FIRST-LAST-TERM-TIME.log` are log entries. Times are log time in milliseconds since 1970, of the last entry in
 //! it; with `.age` behind it, an object is encrypted. All numbers are padded, so that names sort as what they name.
+//! `….key.age` beside an image is a copy of the key object (`seal`), and `….upload` marks an upload (`place`).
 
+use super::error::BackupError;
+use super::place::{MARKER_SUFFIX, Place};
 use super::seal::Seal;
 use crate::model::Revision;
 use std::cmp::Reverse;
@@ -13,10 +16,12 @@ use std::time::Duration;
 /// So many small parts of the log become one, or fewer that are half of the size it may have: else there would be hundreds
 /// of thousands after a day.
 const MERGED: usize = 60;
+const MERGED_MAX: usize = 1_000;
 const MERGED_BYTES: u64 = 16 << 20;
 const SMALL_BYTES: u64 = 2 << 20;
 /// Of the group of members: there is one in a cluster.
 const GROUP: &str = "0";
+pub(super) const KEY_SUFFIX: &str = ".key.age";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Image {
@@ -48,6 +53,10 @@ pub struct Catalog {
     pub segments: Vec<Segment>,
     /// What is in one of these, too, since it was merged.
     pub(super) merged: Vec<Segment>,
+    /// The names of the key object's copies, oldest first.
+    pub(super) key_copies: Vec<String>,
+    /// The names of the markers of uploads.
+    pub(super) uploads: Vec<String>,
 }
 
 /// Where a cluster's backups lie.
@@ -74,6 +83,10 @@ impl Image {
         format!("image/{index:020}-{term:010}-{revision:016}-{at_ms:014}.snap")
     }
 
+    pub(super) fn key_name(&self) -> String {
+        format!("{}{KEY_SUFFIX}", self.name().trim_end_matches(".snap"))
+    }
+
     pub(super) fn proof_name(&self) -> String {
         let name = self.name();
         format!("{}.proof", name.trim_end_matches(".snap"))
@@ -81,6 +94,11 @@ impl Image {
 }
 
 impl Segment {
+    fn parse(name: &str, bytes: u64) -> Option<Self> {
+        let (bare, is_sealed) = Seal::bare(name);
+        numbers(bare, ".log").map(|[first, last, term, at_ms]| Self { first, last, term, at_ms, bytes, is_sealed })
+    }
+
     /// Its name, bare, and whether it is sealed.
     pub(super) fn stored(&self) -> (String, bool) {
         (self.name(), self.is_sealed)
@@ -92,39 +110,39 @@ impl Segment {
     }
 }
 
-impl Catalog {
-    /// Of names below the group's, with their lengths. Others than these are nobody's business.
-    pub(super) fn of(names: &[(String, u64)]) -> Self {
-        let mut catalog = Self::default();
-        let mut proofs = BTreeSet::new();
-        for (name, bytes) in names {
-            let (bare, is_sealed) = Seal::bare(name);
-            if let Some(name) = bare.strip_prefix("log/") {
-                let segment = numbers(name, ".log").map(|[first, last, term, at_ms]| Segment {
-                    first,
-                    last,
-                    term,
-                    at_ms,
-                    bytes: *bytes,
-                    is_sealed,
-                });
-                catalog.segments.extend(segment);
-            } else if let Some(name) = bare.strip_prefix("image/") {
-                if let Some([index, term, ..]) = numbers::<4>(name, ".proof") {
-                    proofs.insert((index, term));
-                }
-                let image = numbers(name, ".snap").map(|[index, term, revision, at_ms]| Image {
-                    index,
-                    term,
-                    revision: Revision::try_from(revision).unwrap_or(Revision::MAX),
-                    at_ms,
-                    bytes: *bytes,
-                    is_sealed,
-                    is_proved: false,
-                });
-                catalog.images.extend(image);
-            }
+/// Builds a catalog name by name, because a long list of names takes far more memory.
+#[derive(Default)]
+struct Listing {
+    catalog: Catalog,
+    proofs: BTreeSet<(u64, u64)>,
+}
+
+impl Listing {
+    async fn add_images(&mut self, place: &Place, group: &str) -> Result<(), BackupError> {
+        place.list(&format!("{group}/image"), None, |name, bytes| self.add_image(name, bytes)).await
+    }
+
+    fn add_image(&mut self, name: &str, bytes: u64) {
+        let (bare, is_sealed) = Seal::bare(name);
+        if let Some([index, term, revision, at_ms]) = numbers(bare, ".snap") {
+            let revision = Revision::try_from(revision).unwrap_or(Revision::MAX);
+            self.catalog.images.push(Image { index, term, revision, at_ms, bytes, is_sealed, is_proved: false });
+        } else if let Some([index, term, ..]) = numbers::<4>(bare, ".proof") {
+            self.proofs.insert((index, term));
+        } else if numbers::<4>(name, KEY_SUFFIX).is_some() {
+            self.catalog.key_copies.push(format!("image/{name}"));
+        } else if name.ends_with(MARKER_SUFFIX) {
+            self.catalog.uploads.push(format!("image/{name}"));
         }
+    }
+
+    fn add_segment(&mut self, name: &str, bytes: u64) {
+        self.catalog.segments.extend(Segment::parse(name, bytes));
+    }
+
+    fn finish(self) -> Catalog {
+        let Self { mut catalog, proofs } = self;
+        catalog.key_copies.sort();
         catalog.images.iter_mut().for_each(|image| image.is_proved = proofs.contains(&(image.index, image.term)));
         catalog.images.sort();
         // Of those that begin together the longest first.
@@ -139,6 +157,44 @@ impl Catalog {
             })
             .collect();
         catalog
+    }
+}
+
+/// Returns the index of the newest entry in the backup, or `None` if there is no image to go on from.
+///
+/// It looks back from `applied` in growing steps, so its cost does not depend on how many parts there are.
+pub(super) async fn find_end(place: &Place, group: &str, applied: u64) -> Result<Option<u64>, BackupError> {
+    let Some(image) = Catalog::fetch_images(place, group).await?.images.pop() else { return Ok(None) };
+    let mut distance = 256_u64;
+    loop {
+        let (from, mut end) = (applied.saturating_sub(distance), None);
+        let note_end = |name: &str, bytes| end = end.max(Segment::parse(name, bytes).map(|segment| segment.last));
+        place.list(&format!("{group}/log"), Some(&format!("{from:020}")), note_end).await?;
+        if end.is_some() || from == 0 {
+            return Ok(end.max(Some(image.index)));
+        }
+        distance = distance.saturating_mul(4);
+    }
+}
+
+impl Catalog {
+    /// Lists a group's objects. Unknown names are ignored.
+    pub(super) async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
+        let mut listing = Listing::default();
+        listing.add_images(place, group).await?;
+        place.list(&format!("{group}/log"), None, |name, bytes| listing.add_segment(name, bytes)).await?;
+        Ok(listing.finish())
+    }
+
+    /// As `fetch`, without the log.
+    pub(super) async fn fetch_images(place: &Place, group: &str) -> Result<Self, BackupError> {
+        let mut listing = Listing::default();
+        listing.add_images(place, group).await?;
+        Ok(listing.finish())
+    }
+
+    pub(super) fn find_newest_proved(&self) -> Option<&Image> {
+        self.images.iter().rfind(|image| image.is_proved)
     }
 
     /// The log from behind that entry on, without a gap, and what of it is not in a former one.
@@ -182,32 +238,28 @@ impl Catalog {
         images.chain(self.segments.iter().map(|segment| segment.at_ms)).max().unwrap_or(0)
     }
 
-    /// Where whoever ships next begins, if there is an image to go on from.
-    pub(super) fn next(&self) -> Option<u64> {
-        let newest = self.images.last()?;
-        Some(self.reach(newest).0.saturating_add(1))
-    }
-
-    /// Neighbours that are to become one.
-    pub(super) fn mergeable(&self) -> Option<&[Segment]> {
+    /// Returns the runs of neighbours that are to become one part each. None crosses an image, where the key may change.
+    pub(super) fn list_mergeable(&self) -> Vec<&[Segment]> {
+        let mut runs = Vec::new();
         let mut rest = &self.segments[..];
         while let Some(first) = rest.first() {
             let (mut next, mut bytes) = (first.first, 0);
+            let image = self.images.get(self.images.partition_point(|image| image.index < first.first));
             let goes_on = |segment: &&Segment| {
                 let fits = segment.bytes <= SMALL_BYTES && bytes + segment.bytes <= MERGED_BYTES;
-                let fits = fits && segment.first == next;
+                let fits = fits && segment.first == next && image.is_none_or(|image| segment.first <= image.index);
                 if fits {
                     (next, bytes) = (segment.last.saturating_add(1), bytes + segment.bytes);
                 }
                 fits
             };
-            let run = rest.iter().take_while(goes_on).count();
+            let run = rest.iter().take(MERGED_MAX).take_while(goes_on).count();
             if run >= MERGED || bytes >= MERGED_BYTES / 2 {
-                return rest.get(..run);
+                runs.push(&rest[..run]);
             }
             rest = &rest[run.max(1)..];
         }
-        None
+        runs
     }
 
     /// Names, bare, of what is not needed any more: for no moment within `keep`, and beside that many newer images.
@@ -225,7 +277,11 @@ impl Catalog {
             proof.into_iter().chain([(image.name(), image.is_sealed)])
         });
         let segments = self.segments.iter().filter(|segment| segment.last <= oldest.index);
-        images.chain(segments.map(Segment::stored)).collect()
+        // A key's copy goes only after its image, which may be under retention.
+        let first_key = self.images.first().map(Image::key_name);
+        let keys =
+            self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).map(|name| (name.clone(), false));
+        keys.chain(images).chain(segments.map(Segment::stored)).collect()
     }
 }
 
@@ -250,6 +306,17 @@ mod tests {
         images.chain(segments).collect()
     }
 
+    fn parse(names: &[(String, u64)]) -> Catalog {
+        let mut listing = Listing::default();
+        for (name, bytes) in names {
+            match name.strip_prefix("log/") {
+                Some(name) => listing.add_segment(name, *bytes),
+                None => listing.add_image(name.trim_start_matches("image/"), *bytes),
+            }
+        }
+        listing.finish()
+    }
+
     fn catalog() -> Catalog {
         Catalog {
             images: vec![image(10, 1_000, true), image(50, 5_000, true), image(90, 9_000, false)],
@@ -260,7 +327,7 @@ mod tests {
                 // Nobody has 61 to 69.
                 segment(70, 95, 9_500),
             ],
-            merged: Vec::new(),
+            ..Catalog::default()
         }
     }
 
@@ -270,7 +337,7 @@ mod tests {
         let mut names = names(&catalog);
         names.extend([("key.age".to_owned(), 1), ("image/x-1.snap".to_owned(), 1), ("log/1-2.log".to_owned(), 1)]);
         names.reverse();
-        assert_eq!(Catalog::of(&names), catalog);
+        assert_eq!(parse(&names), catalog);
     }
 
     #[test]
@@ -279,7 +346,7 @@ mod tests {
         let [first, second, third] = &catalog.images[..] else { panic!() };
         assert_eq!([first, second, third].map(|image| catalog.reach(image)), [(60, 6_000), (60, 6_000), (95, 9_500)]);
         assert_eq!(catalog.chain(20).iter().map(|segment| segment.first).collect::<Vec<_>>(), [15, 41]);
-        assert_eq!(catalog.next(), Some(96));
+
         let at = |at_ms| catalog.image_for(at_ms).map(|image| image.index);
         assert_eq!(at(None), Some(50), "the newest that was proved");
         assert_eq!([Some(999), Some(1_000), Some(4_999), Some(5_000)].map(at), [None, Some(10), Some(10), Some(50)]);
@@ -289,9 +356,10 @@ mod tests {
     #[test]
     fn many_small_parts_become_one_and_go() {
         let of = |segments| Catalog { segments, ..Catalog::default() };
-        let run = |catalog: &Catalog| catalog.mergeable().map(|run| (run[0].first, run.len()));
+        let run = |catalog: &Catalog| catalog.list_mergeable().first().map(|run| (run[0].first, run.len()));
         let mut catalog = of((0..200).map(|at| segment(at, at, at)).collect());
         assert_eq!(run(&catalog), Some((0, 200)));
+        assert_eq!(run(&Catalog { images: vec![image(99, 0, true)], ..catalog.clone() }), Some((0, 100)));
         catalog.segments[70].bytes = SMALL_BYTES + 1;
         assert_eq!(run(&catalog), Some((0, 70)));
         catalog.segments.remove(50);
@@ -299,7 +367,7 @@ mod tests {
         let large = (0..30).map(|at| Segment { bytes: SMALL_BYTES, ..segment(at, at, at) });
         assert_eq!(run(&of(large.collect())), Some((0, 8)));
         catalog.segments.push(segment(71, 199, 199));
-        let catalog = Catalog::of(&names(&catalog));
+        let catalog = parse(&names(&catalog));
         assert_eq!((catalog.merged.len(), run(&catalog)), (129, None));
         assert_eq!(catalog.chain(60).len(), 11, "ten, and the merged one");
     }

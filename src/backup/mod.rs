@@ -2,11 +2,12 @@
 //! applied, and whole images of the state now and then; from them the state of any moment can be built again.
 //!
 //! Below the name of the cluster lie `image/` and `log/` (`catalog`). Invariants: nothing there is written over; an image
-//! counts once it has been read back and loaded, and only then are older ones let go; a segment holds entries that were
+//! counts once it has been read back and checked, and only then are older ones let go; a segment holds entries that were
 //! applied, so whoever ships the same ones again ships the same. It must not know requests, or what a command means.
 
 mod catalog;
 mod error;
+mod inspect;
 mod place;
 mod proof;
 mod rebuild;
@@ -16,8 +17,10 @@ mod shipper;
 
 pub use catalog::{Catalog, Image, Segment};
 pub use error::BackupError;
+pub use inspect::{Details, inspect_images};
 pub use place::Place;
 pub use proof::{Proof, proof_of};
-pub use rebuild::{Moment, Rebuilt, Wanted, clusters, rebuild};
+pub use rebuild::{Moment, Rebuilt, Wanted, clusters, list_cluster_ids, rebuild};
 pub use seal::Seal;
+pub(crate) use seal::check_key_file;
 pub use shipper::{Retention, Shipper, Told};

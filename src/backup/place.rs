@@ -3,31 +3,40 @@
 //! Credentials come from the environment, from files that it names, or from the machine's own role, as the providers'
 //! tools find them. Invariant: an object is there whole or not at all.
 
+mod aws;
+mod azure;
+mod credentials;
+mod failure;
+mod google;
+mod http;
+mod transfer;
+
+pub(super) use transfer::{MARKER_SUFFIX, Parts};
+
 use super::error::BackupError;
 use crate::net::tls;
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use futures_util::StreamExt;
 use object_store::local::LocalFileSystem;
+use object_store::multipart::MultipartStore;
 use object_store::path::Path;
-use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutPayload, RetryConfig};
+use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
 use percent_encoding::percent_decode_str;
 use std::ffi::OsString;
+use std::fmt;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
-use tokio::sync::mpsc;
 
-/// A request is tried again for so long; whoever asked for it decides what then.
-const RETRY: Duration = Duration::from_secs(5);
-/// A large object goes in parts of at least this size, the least that S3 takes, and comes in parts of it.
-const PART_BYTES: usize = 5 << 20;
-/// On their way at once.
-const PARTS_AHEAD: usize = 3;
+const CONFLICT_TRIES: u32 = 4;
+const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The library repeats a request briefly. After that, the caller decides.
+fn build_retry() -> RetryConfig {
+    RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() }
+}
 
 /// If the text names one, by its path or as a URL.
 fn directory(text: &str) -> Option<PathBuf> {
@@ -37,12 +46,106 @@ fn directory(text: &str) -> Option<PathBuf> {
     (!text.is_empty() && !text.contains("://")).then(|| text.into())
 }
 
-/// A cheap handle.
-#[derive(Debug, Clone)]
-pub struct Place {
+struct Client {
+    objects: Arc<dyn ObjectStore>,
+    /// `None` for a directory.
+    uploads: Option<Arc<dyn MultipartStore>>,
+}
+
+impl Client {
+    fn for_bucket(store: impl ObjectStore + MultipartStore) -> Self {
+        let store = Arc::new(store);
+        Self { objects: store.clone(), uploads: Some(store) }
+    }
+}
+
+/// One way to write an object without replacing another.
+struct Writer {
     store: Arc<dyn ObjectStore>,
+    /// Whether the store itself refuses to replace an object. Otherwise we look first.
+    is_conditional: bool,
+}
+
+impl Writer {
+    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        if self.is_conditional {
+            return self.store.put_opts(path, bytes.clone().into(), PutMode::Create.into()).await.map(drop);
+        }
+        match self.store.head(path).await {
+            Ok(_) => Err(Error::AlreadyExists { path: path.to_string(), source: "it exists".into() }),
+            Err(Error::NotFound { .. }) => self.store.put(path, bytes.clone().into()).await.map(drop),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+struct Backend {
+    client: Client,
+    /// The same bucket with the other choice about checksums. Some stores require them, and some refuse them.
+    fallback: Option<Client>,
+    uploads_by_fallback: AtomicBool,
+    /// The way in which the first write succeeded.
+    writer: OnceLock<Writer>,
+    host: Option<String>,
+    directory: Option<PathBuf>,
+}
+
+impl Backend {
+    fn new(client: Client, endpoint: &str) -> Self {
+        Self {
+            client,
+            fallback: None,
+            uploads_by_fallback: AtomicBool::new(false),
+            writer: OnceLock::new(),
+            host: http::find_host(endpoint),
+            directory: None,
+        }
+    }
+
+    /// The first write finds out what the store supports.
+    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        if let Some(writer) = self.writer.get() {
+            return writer.write(path, bytes).await;
+        }
+        match (self.find_writer(&self.client, path, bytes).await, &self.fallback) {
+            (Err(error), Some(fallback)) if failure::may_be_unsupported(&error) => {
+                self.find_writer(fallback, path, bytes).await?;
+                self.uploads_by_fallback.store(true, Ordering::Relaxed);
+                tracing::info!("the backup changes its use of checksums, because {}", failure::describe(&error));
+                Ok(())
+            }
+            (settled, _) => settled,
+        }
+    }
+
+    async fn find_writer(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        let mut writer = Writer { store: client.objects.clone(), is_conditional: true };
+        match writer.write(path, bytes).await {
+            Err(error) if failure::may_be_unsupported(&error) => {
+                writer.is_conditional = false;
+                writer.write(path, bytes).await?;
+                tracing::info!("the backup does without conditional writes: {}", failure::describe(&error));
+            }
+            settled => settled?,
+        }
+        self.writer.get_or_init(|| writer);
+        Ok(())
+    }
+}
+
+/// A cheap handle.
+#[derive(Clone)]
+pub struct Place {
+    backend: Arc<Backend>,
     root: Path,
     shown: Arc<str>,
+    on_warning: fn(&str),
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Place").field(&self.shown).finish()
+    }
 }
 
 impl Place {
@@ -63,13 +166,13 @@ impl Place {
     /// If the text is none of these, or there is no such directory.
     pub fn open(text: &str) -> Result<Self, BackupError> {
         let wanted = |why: String| BackupError::Wanted(format!("{text}: {why}"));
-        let retry = RetryConfig { max_retries: 3, retry_timeout: RETRY, ..RetryConfig::default() };
         if let Some(dir) = directory(text) {
             if !dir.is_dir() {
                 return Err(wanted("there is no such directory".to_owned()));
             }
-            let local = LocalFileSystem::new_with_prefix(dir).map_err(|error| wanted(error.to_string()))?;
-            return Ok(Self::over(Arc::new(local.with_fsync(true)), "", text));
+            let local = LocalFileSystem::new_with_prefix(&dir).map_err(|error| wanted(error.to_string()))?;
+            let client = Client { objects: Arc::new(local.with_fsync(true)), uploads: None };
+            return Ok(Self::over(Backend { directory: Some(dir), ..Backend::new(client, "") }, "", text));
         }
         let Some((scheme, rest)) = text.split_once("://") else {
             return Err(BackupError::Wanted("a directory, or s3://bucket/path".to_owned()));
@@ -78,18 +181,40 @@ impl Place {
         if bucket.is_empty() {
             return Err(wanted("a bucket is missing, as in s3://bucket/path".to_owned()));
         }
+        if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:$%".contains(&byte)) {
+            return Err(wanted("a bucket's name has only letters, digits, dots, dashes and underscores".to_owned()));
+        }
         tls::provide();
-        let store: Result<Arc<dyn ObjectStore>, Error> = match scheme {
-            "s3" => AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).build().map(of),
-            "gs" => GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(retry).build().map(of),
-            "az" => MicrosoftAzureBuilder::from_env().with_container_name(bucket).with_retry(retry).build().map(of),
+        let backend = match scheme {
+            "s3" => aws::open(bucket),
+            "gs" => google::open(bucket),
+            "az" => azure::open(bucket),
             _ => return Err(wanted(format!("{scheme}:// is unknown: say s3://, gs:// or az://, or name a directory"))),
         };
-        Ok(Self::over(store.map_err(|error| wanted(error.to_string()))?, path, text))
+        Ok(Self::over(backend.map_err(wanted)?, path, text))
     }
 
-    pub(super) fn over(store: Arc<dyn ObjectStore>, path: &str, shown: &str) -> Self {
-        Self { store, root: Path::from(path), shown: shown.into() }
+    fn over(backend: Backend, path: &str, shown: &str) -> Self {
+        Self {
+            backend: Arc::new(backend),
+            root: Path::from(path),
+            shown: shown.into(),
+            on_warning: |text| tracing::warn!("{text}"),
+        }
+    }
+
+    /// Sends warnings about the backups in this place to a function, instead of the log.
+    #[must_use]
+    pub fn with_warnings(self, on_warning: fn(&str)) -> Self {
+        Self { on_warning, ..self }
+    }
+
+    pub(super) fn warn(&self, text: &str) {
+        (self.on_warning)(text);
+    }
+
+    fn store(&self) -> &dyn ObjectStore {
+        &*self.backend.client.objects
     }
 
     /// As it was given.
@@ -103,125 +228,78 @@ impl Place {
     }
 
     fn failed(&self, name: &str, error: &Error) -> BackupError {
-        BackupError::store(&format!("{}/{name}", self.shown.trim_end_matches('/')), error)
+        let what = format!("{}/{name}", self.shown.trim_end_matches('/'));
+        BackupError::store(what.trim_end_matches('/'), failure::describe(error))
     }
 
-    /// Writes what is not there yet. True if it was.
-    pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<bool, BackupError> {
-        let path = self.path(name);
-        let payload = PutPayload::from(bytes);
-        match self.store.put_opts(&path, payload.clone(), PutMode::Create.into()).await {
-            Ok(_) => Ok(false),
-            Err(Error::AlreadyExists { .. }) => Ok(true),
-            // Some that speak S3 cannot say so. Names say what is in an object, so it would be the same.
-            Err(Error::NotImplemented { .. } | Error::NotSupported { .. }) => {
-                self.store.put(&path, payload).await.map(|_| false).map_err(|error| self.failed(name, &error))
-            }
-            Err(error) => Err(self.failed(name, &error)),
-        }
+    pub(super) fn timed_out(&self) -> BackupError {
+        BackupError::store(
+            &self.shown,
+            format!("{} does not answer in time", self.backend.host.as_deref().unwrap_or("it")),
+        )
     }
 
-    /// Writes a large object as it comes; gives its length. It is there once all of it has come.
-    pub(super) async fn put_long(
-        &self,
-        name: &str,
-        mut chunks: mpsc::Receiver<Result<Bytes, BackupError>>,
-    ) -> Result<u64, BackupError> {
-        let mut upload = self.store.put_multipart(&self.path(name)).await.map_err(|error| self.failed(name, &error))?;
-        match self.send_parts(name, &mut *upload, &mut chunks).await {
-            Ok(bytes) => Ok(bytes),
-            Err(error) => {
-                // What is left of it is not listed, and goes by the bucket's own rules at the latest.
-                drop(upload.abort().await);
-                Err(error)
+    /// Writes an object, unless it exists. In that case, returns what it holds.
+    pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<Option<Bytes>, BackupError> {
+        let mut tries = 0;
+        loop {
+            let conflict = match self.backend.write(&self.path(name), &bytes).await {
+                Ok(()) => return Ok(None),
+                Err(conflict @ Error::AlreadyExists { .. }) => conflict,
+                Err(error) => return Err(self.failed(name, &error)),
+            };
+            // The library reports every 409 as "exists". S3 also sends it for a write that must be repeated.
+            if let Some(existing) = self.get(name).await? {
+                return Ok(Some(existing));
             }
-        }
-    }
-
-    async fn send_parts(
-        &self,
-        name: &str,
-        upload: &mut dyn MultipartUpload,
-        chunks: &mut mpsc::Receiver<Result<Bytes, BackupError>>,
-    ) -> Result<u64, BackupError> {
-        let (mut part, mut part_bytes, mut all) = (Vec::new(), 0, 0);
-        while let Some(chunk) = chunks.recv().await {
-            let chunk = chunk?;
-            part_bytes += chunk.len();
-            part.push(chunk);
-            if part_bytes >= PART_BYTES {
-                all += u64::try_from(std::mem::take(&mut part_bytes)).unwrap_or(u64::MAX);
-                let sent = upload.put_part(std::mem::take(&mut part).into_iter().collect()).await;
-                sent.map_err(|error| self.failed(name, &error))?;
+            tries += 1;
+            if tries == CONFLICT_TRIES {
+                return Err(self.failed(name, &conflict));
             }
+            tokio::time::sleep(CONFLICT_PAUSE * tries).await;
         }
-        if !part.is_empty() {
-            all += u64::try_from(part_bytes).unwrap_or(u64::MAX);
-            upload.put_part(part.into_iter().collect()).await.map_err(|error| self.failed(name, &error))?;
-        }
-        upload.complete().await.map_err(|error| self.failed(name, &error))?;
-        Ok(all)
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, BackupError> {
-        match self.store.get(&self.path(name)).await {
+        match self.store().get(&self.path(name)).await {
             Ok(found) => found.bytes().await.map(Some).map_err(|error| self.failed(name, &error)),
-            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error @ Error::NotFound { .. }) if !failure::is_bucket_missing(&error) => Ok(None),
             Err(error) => Err(self.failed(name, &error)),
         }
     }
 
-    /// Fetches an object into a file, which is made anew.
-    pub(super) async fn fetch(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
-        let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
-        let path = self.path(name);
-        let length = self.store.head(&path).await.map_err(|error| self.failed(name, &error))?.size;
-        let part_bytes = u64::try_from(PART_BYTES).unwrap_or(u64::MAX);
-        let parts = (0..length.div_ceil(part_bytes)).map(|part| {
-            let range = part * part_bytes..length.min((part + 1) * part_bytes);
-            let (store, path) = (&self.store, &path);
-            async move { store.get_range(path, range).await }
-        });
-        let mut parts = stream::iter(parts).buffered(PARTS_AHEAD);
-        let mut file = tokio::fs::File::create(file).await.map_err(local)?;
-        while let Some(part) = parts.try_next().await.map_err(|error| self.failed(name, &error))? {
-            file.write_all(&part).await.map_err(local)?;
-        }
-        file.flush().await.map_err(local)
-    }
-
-    /// All objects below a name, with their lengths.
-    pub(super) async fn list(&self, below: &str) -> Result<Vec<(String, u64)>, BackupError> {
-        let top = self.path(below);
-        let found: Result<Vec<_>, Error> = self.store.list(Some(&top)).try_collect().await;
-        let name =
-            |path: &Path| path.prefix_match(&top).map(|rest| rest.map(|part| part.as_ref().to_owned()).collect());
-        let named = |found: object_store::ObjectMeta| {
-            let parts: Vec<String> = name(&found.location)?;
-            Some((parts.join("/"), found.size))
+    /// Visits the objects in a folder with name and length, in any order. With `after`, only names that sort after it.
+    pub(super) async fn list(
+        &self,
+        folder: &str,
+        after: Option<&str>,
+        mut visit: impl FnMut(&str, u64),
+    ) -> Result<(), BackupError> {
+        let top = self.path(folder);
+        let mut objects = match after {
+            Some(after) => self.store().list_with_offset(Some(&top), &self.path(&format!("{folder}/{after}"))),
+            None => self.store().list(Some(&top)),
         };
-        match found {
-            Ok(found) => Ok(found.into_iter().filter_map(named).collect()),
-            Err(Error::NotFound { .. }) => Ok(Vec::new()),
-            Err(error) => Err(self.failed(below, &error)),
+        while let Some(object) = objects.next().await {
+            let object = object.map_err(|error| self.failed(folder, &error))?;
+            if let Some(name) = object.location.as_ref().strip_prefix(top.as_ref()) {
+                visit(name.trim_start_matches('/'), object.size);
+            }
         }
+        Ok(())
     }
 
     /// The names right below the root.
     pub(super) async fn top(&self) -> Result<Vec<String>, BackupError> {
-        let found = self.store.list_with_delimiter(Some(&self.root)).await;
+        let found = self.store().list_with_delimiter(Some(&self.root)).await;
         let found = found.map_err(|error| self.failed("", &error))?;
         Ok(found.common_prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
 
     pub(super) async fn delete(&self, name: &str) -> Result<(), BackupError> {
-        match self.store.delete(&self.path(name)).await {
+        match self.store().delete(&self.path(name)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed(name, &error)),
         }
     }
-}
-
-fn of(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
-    Arc::new(store)
 }

@@ -1,15 +1,16 @@
-//! Reading a backup back: what was never loaded is no backup.
+//! Reading a backup back: what was never checked is no backup.
 
 use super::catalog::{self, Image};
 use super::error::BackupError;
 use super::place::Place;
 use super::seal::Seal;
 use crate::env::{TaskSet, give_way};
-use crate::machine::{self, Machines};
+use crate::machine::{self, Machines, Spill, Verified};
 use crate::model::Fault;
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::disk::remove_by_parts;
 use crate::storage::engine::Engine;
+use crate::storage::memory::MemoryEngine;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::{read_file, verify_file};
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,7 @@ pub struct Proof {
     pub keys: u64,
     /// 32 lower-case hex digits.
     pub state_hash: String,
-    /// How long loading it took.
+    /// How long checking it took.
     pub load_ms: u64,
 }
 
@@ -43,9 +44,16 @@ pub async fn proof_of(
     image: &Image,
 ) -> Result<Option<Proof>, BackupError> {
     let name = catalog::cluster(cluster);
-    let bare = format!("{}/{}", catalog::group(&name), image.proof_name());
-    let seal = if image.is_sealed { Seal::open(key_file, place, &name, false).await? } else { Seal::default() };
-    let name = Seal::named(bare, image.is_sealed);
+    let seal = Seal::open_for(Some(image), key_file.filter(|_| image.is_sealed), place, &name, false).await?;
+    fetch_proof((place, &seal), &catalog::group(&name), image).await
+}
+
+pub(super) async fn fetch_proof(
+    (place, seal): (&Place, &Seal),
+    group: &str,
+    image: &Image,
+) -> Result<Option<Proof>, BackupError> {
+    let name = Seal::named(format!("{group}/{}", image.proof_name()), image.is_sealed);
     let Some(bytes) = place.get(&name).await? else { return Ok(None) };
     let opened = seal.opening(&name, image.is_sealed, &*bytes)?;
     serde_json::from_reader(opened).map(Some).map_err(|why| BackupError::damaged(&name, why))
@@ -61,11 +69,11 @@ pub(super) async fn fetch(
     let (fetched, file) = (dir.join("fetched"), dir.join("image.snap"));
     let bare = format!("{group}/{}", image.name());
     if !image.is_sealed {
-        place.fetch(&bare, &file).await?;
+        place.download(&bare, &file).await?;
         return Ok(file);
     }
     let name = Seal::named(bare, image.is_sealed);
-    place.fetch(&name, &fetched).await?;
+    place.download(&name, &fetched).await?;
     let (seal, to) = (seal.clone(), file.clone());
     let opened = tasks.background("backup", move || {
         open_file(&seal, &name, &fetched, &to)?;
@@ -102,11 +110,39 @@ fn open_file(seal: &Seal, name: &str, from: &Path, to: &Path) -> Result<(), Back
 /// The state that a file holds, over an engine for what is added to it. All of it is checked.
 pub(super) fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fault> {
     verify_file(&RealDisk, file)?;
-    // Every fault is also answered to who asked.
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a backup is read"));
-    let store = Arc::new(BlockStore::new(engine, BlockOptions::new(told))?);
+    let store = open_store(engine)?;
     let options = machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, give_way, ..machine::Options::default() };
     let reader = read_file(&RealDisk, file)?;
     let bytes = reader.bytes();
     Machines::restore_over(bytes, store, &options, reader.read_ahead(READ_AHEAD_BLOCKS)?)
+}
+
+/// Checks a file as `load` does, but keeps no keys in memory. `dir` takes temporary files.
+pub(super) fn verify(file: &Path, dir: &Path) -> Result<Verified, Fault> {
+    verify_file(&RealDisk, file)?;
+    let options = machine::Options { value_cache_bytes: 0, give_way, ..machine::Options::default() };
+    let store = open_store(Arc::new(MemoryEngine::new()))?;
+    Machines::verify(store, &options, read_file(&RealDisk, file)?, &mut SpillFiles(dir))
+}
+
+fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Fault> {
+    // Every fault is also returned to the caller.
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a backup is read"));
+    BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new)
+}
+
+/// One file for each pile, in this directory.
+struct SpillFiles<'a>(&'a Path);
+
+impl Spill for SpillFiles<'_> {
+    fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()> {
+        File::options().create(true).append(true).open(self.0.join(format!("pile-{pile}")))?.write_all(bytes)
+    }
+
+    fn take(&mut self, pile: usize) -> io::Result<Box<dyn io::Read>> {
+        let path = self.0.join(format!("pile-{pile}"));
+        let file = File::open(&path)?;
+        std::fs::remove_file(path)?;
+        Ok(Box::new(BufReader::new(file)))
+    }
 }

@@ -1,11 +1,11 @@
 //! The state of any moment: the newest image before it, and the log from there on.
 
-use super::catalog::{self, Catalog, Segment};
+use super::catalog::{self, Catalog, Image, Segment};
 use super::error::BackupError;
 use super::place::Place;
 use super::proof;
 use super::seal::Seal;
-use super::segment;
+use super::segment::Content;
 use crate::env::{TaskSet, moment};
 use crate::machine::Machines;
 use crate::model::{Fault, Revision};
@@ -13,13 +13,14 @@ use crate::raft::{Replayed, replay_entry};
 use crate::storage::sled::SledEngine;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Parts of the log that are fetched ahead of what is applied.
-const SEGMENTS_AHEAD: usize = 8;
+/// So many parts of the log are fetched at once, but not much more than so many bytes.
+const SEGMENTS_AHEAD: usize = 64;
+const AHEAD_BYTES: u64 = 64 << 20;
 /// How often it is begun anew because parts were merged meanwhile.
 const TRIES: usize = 3;
 
@@ -58,11 +59,23 @@ pub struct Moment {
 /// # Errors
 /// If the store does not answer.
 pub async fn clusters(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
+    fetch_catalogs(place, list_cluster_ids(place).await?).await
+}
+
+/// The clusters that have a folder there.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
+    let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| catalog::cluster(*id) == name);
+    Ok(place.top().await?.into_iter().filter_map(parse).collect())
+}
+
+async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalog)>, BackupError> {
     let mut found = Vec::new();
-    for name in place.top().await? {
-        let Some(id) = u64::from_str_radix(&name, 16).ok().filter(|id| catalog::cluster(*id) == name) else { continue };
-        let catalog = Catalog::of(&place.list(&catalog::group(&name)).await?);
-        if catalog != Catalog::default() {
+    for id in ids {
+        let catalog = Catalog::fetch(place, &catalog::group(&catalog::cluster(id))).await?;
+        if !catalog.images.is_empty() || !catalog.segments.is_empty() {
             found.push((id, catalog));
         }
     }
@@ -71,10 +84,10 @@ pub async fn clusters(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError>
 
 async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
     let shown = wanted.place.shown();
-    let mut found = clusters(&wanted.place).await?;
-    if let Some(id) = wanted.cluster {
-        found.retain(|(known, _)| *known == id);
-    }
+    let mut found = match wanted.cluster {
+        Some(id) => fetch_catalogs(&wanted.place, vec![id]).await?,
+        None => clusters(&wanted.place).await?,
+    };
     match found.len() {
         0 => Err(BackupError::Wanted(match wanted.cluster {
             Some(id) => format!("{shown} has no backups of a cluster {id:x}"),
@@ -109,19 +122,25 @@ pub async fn rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Reb
 async fn try_to_rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
     let (cluster, catalog) = choose(wanted).await?;
     let (name, place) = (catalog::cluster(cluster), &wanted.place);
-    let seal = Seal::open(wanted.key_file.as_deref(), place, &name, false).await?;
     let group = catalog::group(&name);
     let image = catalog.image_for(wanted.at_ms).ok_or_else(|| no_such_moment(&catalog, wanted.at_ms))?;
+    let seal = Seal::open_for(Some(image), wanted.key_file.as_deref(), place, &name, false).await?;
+    if let Some(weakness) = &seal.weakness {
+        place.warn(weakness);
+    }
+    if let Some(gap) = describe_gap(&catalog, image).filter(|_| wanted.at_ms.is_none()) {
+        place.warn(&gap);
+    }
     let file = proof::fetch((place, &seal), &group, image, (dir, tasks)).await?;
     let engine = SledEngine::fresh(&dir.join("history"))?;
     let loaded = tasks.blocking(move || proof::load(&file, Arc::new(engine))).await;
     let mut machines = loaded.unwrap_or_else(panicked)?;
     let mut found = Moment { revision: image.revision, at_ms: image.at_ms, entries: 0 };
 
-    let fetched = catalog.chain(image.index).into_iter().map(|segment| fetch((place, &seal), &group, segment));
-    let mut fetched = stream::iter(fetched).buffered(SEGMENTS_AHEAD);
-    while let Some(entries) = fetched.next().await {
-        let (entries, at_ms) = (entries?, wanted.at_ms);
+    let chain: Vec<Segment> = catalog.chain(image.index).into_iter().cloned().collect();
+    let mut fetched = fetch_all((place, &seal), &group, &chain);
+    while let Some(content) = fetched.next().await {
+        let (entries, at_ms) = (content?.entries, wanted.at_ms);
         let applied = tasks.blocking(move || apply(machines, entries, at_ms)).await;
         let (built, count, ended) = applied.unwrap_or_else(panicked)?;
         machines = built;
@@ -155,22 +174,49 @@ fn no_such_moment(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     BackupError::Wanted(format!("a part of the log is missing there: choose {before} or before, or {after} or after"))
 }
 
-/// The entries of one part of the log.
+/// Says so if the log goes on behind a hole, where a restore from this image stops.
+pub(super) fn describe_gap(catalog: &Catalog, image: &Image) -> Option<String> {
+    let (reached, reached_ms) = catalog.reach(image);
+    let last = catalog.segments.last().filter(|last| last.last > reached)?;
+    let (from, until) = (moment(reached_ms), moment(last.at_ms));
+    Some(format!(
+        "a part of the log is missing, so the newest state is that of {from}, though writes went on until {until}"
+    ))
+}
+
+/// Fetches parts of the log, several at once, and yields them in order.
+pub(super) fn fetch_all<'a>(
+    source: (&'a Place, &'a Seal),
+    group: &'a str,
+    segments: &'a [Segment],
+) -> impl Stream<Item = Result<Content, BackupError>> + Unpin + Send + 'a {
+    let batches = segments.chunks(SEGMENTS_AHEAD * 16).map(move |batch| {
+        let largest = batch.iter().map(|segment| segment.bytes).fold(1, u64::max);
+        let ahead = usize::try_from(AHEAD_BYTES / largest).unwrap_or(usize::MAX).clamp(1, SEGMENTS_AHEAD);
+        stream::iter(batch).map(move |segment| fetch(source, group, segment)).buffered(ahead)
+    });
+    stream::iter(batches).flatten().boxed()
+}
+
 pub(super) async fn fetch(
     (place, seal): (&Place, &Seal),
     group: &str,
     segment: &Segment,
-) -> Result<Vec<WalEntry>, BackupError> {
+) -> Result<Content, BackupError> {
     let bare = format!("{group}/{}", segment.name());
     let name = Seal::named(bare, segment.is_sealed);
     let bytes = place.get(&name).await?.ok_or_else(|| BackupError::Gone(name.clone()))?;
-    if !segment.is_sealed {
-        return segment::decode(&name, bytes);
+    open_segment(seal, &name, bytes)
+}
+
+pub(super) fn open_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<Content, BackupError> {
+    let (_, is_sealed) = Seal::bare(name);
+    if !is_sealed {
+        return Content::decode(name, bytes);
     }
     let mut opened = Vec::new();
-    let read = seal.opening(&name, true, &*bytes)?.read_to_end(&mut opened);
-    read.map_err(|why| BackupError::damaged(&name, why))?;
-    segment::decode(&name, Bytes::from(opened))
+    seal.opening(name, true, &*bytes)?.read_to_end(&mut opened).map_err(|why| BackupError::damaged(name, why))?;
+    Content::decode(name, Bytes::from(opened))
 }
 
 /// Applies what is not in the state yet and is not later than `at_ms`. True if that was reached.

@@ -1,8 +1,13 @@
 //! Backups that only who has the key can read: each object is a file of the age format, which `age` itself opens, too.
 //!
 //! A key file holds an identity as `age-keygen` writes it, or a passphrase. Deriving a key from a passphrase is slow, as it
-//! should be, so it opens only the identity that lies beside the backups, in `key.age`.
+//! should be, so it opens only the identity that lies beside the backups, in `key.age`. That is the key object. A copy of it
+//! goes with each image, because a lifecycle rule deletes the oldest object first.
 
+mod key_file;
+
+use self::key_file::Key;
+use super::catalog::{self, Catalog, Image};
 use super::error::BackupError;
 use super::place::Place;
 use crate::env::unhurried;
@@ -14,44 +19,78 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 const SUFFIX: &str = ".age";
 const KEY: &str = "key.age";
 /// Of scrypt, as a power of two: some tenths of a second and 128 MiB. What others have set may take more.
 const WORK: u8 = 17;
 const WORK_MAX: u8 = 20;
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What opens and closes them; `None`: they lie in plain.
+/// Encrypts and decrypts objects. The default leaves them in plain.
 #[derive(Clone, Default)]
-pub struct Seal(Option<Arc<x25519::Identity>>);
+pub struct Seal {
+    /// The first one encrypts. There is a second if the key object was replaced after an image was written.
+    identities: Vec<Arc<x25519::Identity>>,
+    /// The first identity, encrypted with the passphrase.
+    key_object: Option<Bytes>,
+    /// Why the passphrase is no secret, and what to do.
+    pub(super) weakness: Option<String>,
+    /// Whether there were encrypted images but no key object, so that a new key was made.
+    pub(super) replaces_lost_key: bool,
+}
 
 impl fmt::Debug for Seal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "Seal" } else { "Seal(none)" })
+        f.write_str(if self.is_on() { "Seal" } else { "Seal(none)" })
     }
 }
 
-/// What a key file says.
-enum Key {
-    Identity(x25519::Identity),
-    Passphrase(SecretString),
+/// Refuses a file that is no usable key, if the place is known to be new. In other places the leader raises an alarm.
+pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
+    let refusal = match key_file::read(file) {
+        Ok(Key::Passphrase { misread: Some(kind), .. }) => key_file::refuse(file, kind),
+        // A secret may be mounted or filled after the start.
+        Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
+        _ => return Ok(()),
+    };
+    match tokio::time::timeout(CHECK_TIMEOUT, super::rebuild::list_cluster_ids(place)).await {
+        Ok(Ok(clusters)) if clusters.is_empty() => Err(refusal),
+        _ => Ok(()),
+    }
 }
 
-fn read_key(file: &Path) -> Result<Key, BackupError> {
-    let shown = file.display();
-    let text = crate::env::read_small_text(file).map_err(|error| BackupError::Wanted(format!("{shown}: {error}")))?;
-    let text = text.trim_start_matches('\u{feff}');
-    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let Some(line) = lines.next() else { return Err(BackupError::Wanted(format!("{shown}: there is no key in it"))) };
-    if line.starts_with("AGE-SECRET-KEY-") {
-        let identity = x25519::Identity::from_str(line);
-        return identity.map(Key::Identity).map_err(|why| BackupError::Wanted(format!("{shown}: {why}")));
-    }
-    if line.starts_with("age1") {
-        let problem = "this is a public key, and each backup is read back: give the file with the secret one";
-        return Err(BackupError::Wanted(format!("{shown}: {problem}")));
-    }
-    Ok(Key::Passphrase(SecretString::from(line.to_owned())))
+pub(super) fn name_key_object(cluster: &str) -> String {
+    format!("{cluster}/{KEY}")
+}
+
+async fn create_key_object(passphrase: &SecretString, place: &Place, name: &str) -> Result<Bytes, BackupError> {
+    let mut recipient = age::scrypt::Recipient::new(passphrase.clone());
+    recipient.set_work_factor(WORK);
+    let text = x25519::Identity::generate().to_string();
+    let object = unhurried(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
+    let object = Bytes::from(object.map_err(|why| BackupError::store(name, why))?);
+    // Another member may have been first.
+    Ok(place.put(name, object.clone()).await?.unwrap_or(object))
+}
+
+fn open_key_object(
+    object: &[u8],
+    name: &str,
+    passphrase: &SecretString,
+    file: &Path,
+) -> Result<x25519::Identity, BackupError> {
+    let mut passphrase = age::scrypt::Identity::new(passphrase.clone());
+    passphrase.set_max_work_factor(WORK_MAX);
+    let opened = unhurried(true, || age::decrypt(&passphrase, object)).map_err(|why| match why {
+        DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => {
+            BackupError::Wanted(format!("{}: it is not the passphrase", file.display()))
+        }
+        _ => BackupError::damaged(name, why),
+    })?;
+    let identity = std::str::from_utf8(&opened).ok().and_then(|text| x25519::Identity::from_str(text.trim()).ok());
+    identity.ok_or_else(|| BackupError::damaged(name, "there is no key in it"))
 }
 
 impl Seal {
@@ -60,46 +99,64 @@ impl Seal {
     /// # Errors
     /// If the file has no key, the passphrase is wrong, or the store does not answer.
     pub async fn open(file: Option<&Path>, place: &Place, cluster: &str, writes: bool) -> Result<Self, BackupError> {
+        Self::open_for(None, file, place, cluster, writes).await
+    }
+
+    /// As `open`. Beside the key object it uses this image's copy, or else the newest.
+    pub(super) async fn open_for(
+        image: Option<&Image>,
+        file: Option<&Path>,
+        place: &Place,
+        cluster: &str,
+        writes: bool,
+    ) -> Result<Self, BackupError> {
         let Some(file) = file else { return Ok(Self::default()) };
-        let passphrase = match read_key(file)? {
-            Key::Identity(identity) => return Ok(Self(Some(Arc::new(identity)))),
-            Key::Passphrase(passphrase) => passphrase,
+        let (passphrase, misread) = match key_file::read(file)? {
+            Key::Identity(identity) => return Ok(Self { identities: vec![Arc::new(identity)], ..Self::default() }),
+            Key::Passphrase { text, misread } => (text, misread),
         };
-        let name = format!("{cluster}/{KEY}");
-        let wrapped = match place.get(&name).await? {
-            Some(wrapped) => wrapped,
-            None if writes => {
-                let identity = x25519::Identity::generate();
-                let mut recipient = age::scrypt::Recipient::new(passphrase.clone());
-                recipient.set_work_factor(WORK);
-                let text = identity.to_string();
-                let wrapped = unhurried(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
-                let wrapped = Bytes::from(wrapped.map_err(|why| BackupError::store(&name, why))?);
-                // Another member may have been first.
-                match place.put(&name, wrapped.clone()).await? {
-                    true => place.get(&name).await?.unwrap_or(wrapped),
-                    false => wrapped,
+        let (name, group) = (name_key_object(cluster), catalog::group(cluster));
+        let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, &group).await?;
+        let mut objects = Vec::from_iter(place.get(&name).await?);
+        if let Some(copy) = image.map(Image::key_name).filter(|own| key_copies.contains(own)).or(key_copies.pop()) {
+            objects.extend(place.get(&format!("{group}/{copy}")).await?);
+            objects.dedup();
+        }
+        let mut seal =
+            Self { weakness: misread.map(|kind| key_file::describe_weakness(file, kind)), ..Self::default() };
+        if objects.is_empty() {
+            if let Some(kind) = misread {
+                return Err(key_file::refuse(file, kind));
+            }
+            if !writes {
+                let why = "these backups have no passphrase, or the key object and its copies were deleted";
+                return Err(BackupError::Wanted(format!("{name} is missing: {why}")));
+            }
+            objects.push(create_key_object(&passphrase, place, &name).await?);
+            seal.replaces_lost_key = images.iter().any(|image| image.is_sealed);
+        }
+        let mut failure = None;
+        for object in objects {
+            match open_key_object(&object, &name, &passphrase, file) {
+                Ok(identity) => {
+                    seal.identities.push(Arc::new(identity));
+                    seal.key_object.get_or_insert(object);
                 }
+                Err(error) => failure = failure.or(Some(error)),
             }
-            None => return Err(BackupError::Wanted(format!("{name} is missing: these backups have no passphrase"))),
-        };
-        let mut passphrase = age::scrypt::Identity::new(passphrase);
-        passphrase.set_max_work_factor(WORK_MAX);
-        let opened = unhurried(true, || age::decrypt(&passphrase, &wrapped));
-        let opened = opened.map_err(|why| match why {
-            DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => {
-                BackupError::Wanted(format!("{}: it is not the passphrase", file.display()))
-            }
-            _ => BackupError::damaged(&name, why),
-        })?;
-        let identity = std::str::from_utf8(&opened).ok().and_then(|text| x25519::Identity::from_str(text.trim()).ok());
-        let identity = identity.ok_or_else(|| BackupError::damaged(&name, "there is no key in it"))?;
-        Ok(Self(Some(Arc::new(identity))))
+        }
+        failure.filter(|_| !seal.is_on()).map_or(Ok(seal), Err)
+    }
+
+    /// Writes the key object under this name if it is missing there, and returns whether it was.
+    pub(super) async fn ensure_key_object(&self, place: &Place, name: &str) -> Result<bool, BackupError> {
+        let Some(object) = &self.key_object else { return Ok(false) };
+        Ok(place.get(name).await?.is_none() && place.put(name, object.clone()).await?.is_none())
     }
 
     /// Whether what is written is encrypted.
     pub(super) fn is_on(&self) -> bool {
-        self.0.is_some()
+        !self.identities.is_empty()
     }
 
     /// The name of an object as it lies there.
@@ -112,14 +169,14 @@ impl Seal {
     }
 
     pub(super) fn close(&self, bytes: Vec<u8>) -> Result<Bytes, BackupError> {
-        let Some(identity) = &self.0 else { return Ok(bytes.into()) };
+        let Some(identity) = self.identities.first() else { return Ok(bytes.into()) };
         let sealed = age::encrypt(&identity.to_public(), &bytes);
         sealed.map(Bytes::from).map_err(|why| BackupError::store("sealing a backup", why))
     }
 
     /// What is written to it goes on sealed. It must be `finish`ed.
     pub(super) fn closing<W: Write>(&self, to: W) -> io::Result<Closing<W>> {
-        let Some(identity) = &self.0 else { return Ok(Closing::Plain(to)) };
+        let Some(identity) = self.identities.first() else { return Ok(Closing::Plain(to)) };
         let recipient = identity.to_public();
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).map_err(io::Error::other)?;
         Ok(Closing::Sealed(Box::new(encryptor.wrap_output(to)?)))
@@ -132,12 +189,15 @@ impl Seal {
         is_sealed: bool,
         from: impl Read + 'a,
     ) -> Result<Box<dyn Read + 'a>, BackupError> {
-        match (&self.0, is_sealed) {
+        match (self.is_on(), is_sealed) {
             (_, false) => Ok(Box::new(from)),
-            (None, true) => Err(BackupError::Wanted(format!("{what} is encrypted: name its key by --backup-key-file"))),
-            (Some(identity), true) => {
+            (false, true) => {
+                Err(BackupError::Wanted(format!("{what} is encrypted: name its key by --backup-key-file")))
+            }
+            (true, true) => {
                 let decryptor = age::Decryptor::new(from).map_err(|why| BackupError::damaged(what, why))?;
-                let opened = decryptor.decrypt(std::iter::once(&**identity as &dyn age::Identity));
+                let opened =
+                    decryptor.decrypt(self.identities.iter().map(|identity| &**identity as &dyn age::Identity));
                 let opened =
                     opened.map_err(|_| BackupError::Wanted(format!("{what} was encrypted with another key")))?;
                 Ok(Box::new(opened))

@@ -1,15 +1,47 @@
 //! A part of the log as an object: entries as members keep them, one after the other.
 
 use super::error::BackupError;
+use crate::model::Revision;
 use crate::storage::wal::WalEntry;
 use bytes::{Buf, Bytes};
 
 /// The form and its version.
 const MAGIC: &[u8; 8] = b"TENLOG\x00\x01";
 const CHECKSUM_BYTES: usize = 4;
+/// Starts a note that holds a revision. A note has the form of an entry with index 0, so 0.2.0 skips it as applied.
+const REVISION_NOTE: &[u8] = b"revision:";
+
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Content {
+    pub(super) entries: Vec<WalEntry>,
+    /// The default namespace's revision after the last entry, if the writer knew it.
+    pub(super) revision: Option<Revision>,
+}
+
+impl Content {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let note = self
+            .revision
+            .map(|revision| WalEntry { index: 0, bytes: [REVISION_NOTE, &revision.to_le_bytes()].concat().into() });
+        encode(self.entries.iter().chain(&note))
+    }
+
+    pub(super) fn decode(name: &str, bytes: Bytes) -> Result<Self, BackupError> {
+        let mut entries = decode(name, bytes)?;
+        let revision = entries.last().and_then(parse_note);
+        // 0.2.0 keeps the notes of the parts that it merges.
+        entries.retain(|entry| parse_note(entry).is_none());
+        Ok(Self { entries, revision })
+    }
+}
+
+fn parse_note(entry: &WalEntry) -> Option<Revision> {
+    let number = entry.bytes.strip_prefix(REVISION_NOTE).filter(|_| entry.index == 0)?;
+    number.try_into().ok().map(Revision::from_le_bytes)
+}
 
 /// The magic, each entry's index, length and bytes, and a checksum (CRC-32C) of it all; numbers are little-endian.
-pub(super) fn encode(entries: &[WalEntry]) -> Vec<u8> {
+fn encode<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     for WalEntry { index, bytes: entry } in entries {
         bytes.extend_from_slice(&index.to_le_bytes());
@@ -21,7 +53,7 @@ pub(super) fn encode(entries: &[WalEntry]) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn decode(name: &str, mut bytes: Bytes) -> Result<Vec<WalEntry>, BackupError> {
+fn decode(name: &str, mut bytes: Bytes) -> Result<Vec<WalEntry>, BackupError> {
     let damaged = |why: &str| BackupError::damaged(name, why);
     let body = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or_else(|| damaged("it is cut short"))?;
     let told = bytes.split_off(body).get_u32_le();

@@ -26,6 +26,7 @@ mod trim;
 mod writer;
 
 pub use apply::{Applied, Outcome, validate};
+pub(crate) use image::restore::verify::{Spill, Verified};
 pub use namespaces::{AppliedAll, Away, Back, Elsewhere, Images, Machines, Readers, concerns};
 pub(crate) use read::{AccountChange, Coverage, Demand, Holdings, QueueOrder, Queued, RoleCoverage};
 pub use read::{

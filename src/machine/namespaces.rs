@@ -12,6 +12,7 @@ pub use away::{Away, Back, concerns};
 
 use super::apply::{Applied, Outcome, of_one_namespace};
 use super::image::restore::Restored;
+use super::image::restore::verify::{Spill, Verified};
 use super::image::{Image, NAMESPACE, block};
 use super::read::Reader;
 use super::read::authority::Tables;
@@ -158,6 +159,18 @@ impl Machines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
         Self::restored(Restored::from(Some(file), store, options, blocks)?)
+    }
+
+    /// Fails where `restore` would, but keeps no keys in memory. The store stays empty.
+    pub(crate) fn verify(
+        store: Arc<BlockStore>,
+        options: &Options,
+        blocks: impl Iterator<Item = Result<Bytes, Fault>>,
+        spill: &mut dyn Spill,
+    ) -> Result<Verified, Fault> {
+        let (restored, keys) = Restored::verify(store, options, blocks, spill)?;
+        let without_keys = Self::restored(restored)?;
+        Ok(Verified { applied: without_keys.applied(), state_hash: without_keys.state_hash(), keys })
     }
 
     fn restored(Restored { machines }: Restored) -> Result<Self, Fault> {

@@ -10,7 +10,9 @@ use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use crate::backup::{Catalog, Image, Moment, Place, Proof, Seal, Wanted, proof_of};
+pub use crate::backup::{
+    Catalog, Details, Image, Moment, Place, Proof, Seal, Wanted, inspect_images, list_cluster_ids, proof_of,
+};
 
 /// For images that are read back, below the data directory.
 pub(super) const SCRATCH: &str = "backup";

@@ -191,6 +191,13 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let lookup = config.oidc.clone().map(|oidc| Lookup::new(oidc, &config.data_dir, clock.clone())).transpose()?;
     let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
     let backup_place = backup_place.map_err(|error| setting(format!("--backup-to {error}")))?;
+    if let (Some(place), Some(file)) =
+        (&backup_place, config.backup.as_ref().and_then(|backup| backup.key_file.as_ref()))
+    {
+        crate::backup::check_key_file(file, place)
+            .await
+            .map_err(|error| setting(format!("--backup-key-file {error}")))?;
+    }
     let mark = Mark::load(&data)?;
     let out_of_service = wrong_cluster::load_reason(&config.data_dir, &config.forming)?;
     let identity = data.identity(&*entropy)?;

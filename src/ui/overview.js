@@ -16,7 +16,7 @@ const ALARMS = /** @type {Record<string, string>} */ ({
   certificate: "A certificate ends soon, or a newer one could not be read.",
   "split-restore": "One restore has made two clusters, and both take writes. Run tenure doctor.",
   "namespace-stopped": "Something in a namespace was found broken. It is only read until a backup is restored there.",
-  "backup-behind": "The newest writes are not in the backup. /readyz?verbose says why.",
+  "backup-behind": "The backup is behind, or its key needs attention. /readyz?verbose says why.",
 });
 
 /** @param {{ members: Member[], quorum: number, leader: string | null }} cluster */

@@ -16,6 +16,7 @@
 mod auth;
 mod backups;
 mod backups_s3;
+mod buckets;
 mod cli;
 mod cluster;
 mod cluster_cli;

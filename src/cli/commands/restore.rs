@@ -10,7 +10,8 @@ use crate::cli::session::{Session, note};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, TaskSet, moment};
 use crate::node::backups::{
-    Catalog, Image, Place, Wanted, catalogs, keys_of, proof_of, restore_backup, restore_to_file,
+    Catalog, Details, Image, Place, Wanted, catalogs, inspect_images, keys_of, list_cluster_ids, restore_backup,
+    restore_to_file,
 };
 use crate::node::restore::Outcome;
 use serde_json::{Value, json};
@@ -23,7 +24,8 @@ struct Line {
     image: Image,
     until_ms: u64,
     log_bytes: u64,
-    /// Seconds that loading it took when it was read back.
+    covered_revision: Option<i64>,
+    /// Seconds that checking it took when it was read back.
     load_s: Option<f64>,
 }
 
@@ -37,26 +39,26 @@ pub(in crate::cli) async fn status(backups: &Backups, mode: Mode, out: &mut Out)
             code: OTHER,
         });
     }
+    let place = place.with_warnings(print_warning);
     let mut lines = Vec::new();
     for (cluster, catalog) in &found {
-        for image in &catalog.images {
-            let proof = match image.is_proved {
-                true => proof_of(&place, backups.backup_key_file.as_deref(), *cluster, image).await,
-                false => Ok(None),
-            };
-            // Without the key the names still say what there is.
-            let load_s =
-                proof.ok().flatten().map(|proof| std::time::Duration::from_millis(proof.load_ms).as_secs_f64());
+        let details = inspect_images(&place, backups.backup_key_file.as_deref(), *cluster, catalog).await;
+        for (image, Details { proof, covered_revision, .. }) in catalog.images.iter().zip(details) {
+            let load_s = proof.map(|proof| std::time::Duration::from_millis(proof.load_ms).as_secs_f64());
             let (until_ms, log_bytes) = (catalog.reach(image).1, log_bytes(catalog, image));
-            lines.push(Line { cluster: *cluster, image: image.clone(), until_ms, log_bytes, load_s });
+            lines.push(Line { cluster: *cluster, image: image.clone(), until_ms, log_bytes, covered_revision, load_s });
         }
     }
     if mode != Mode::Human {
         return lines.iter().try_for_each(|line| out.json_line(&line.json())).and_then(|()| out.flush());
     }
-    let header = ["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK"];
+    let header = ["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
     out.table(&header, lines.iter().map(Line::cells).collect())?;
     out.flush()
+}
+
+fn print_warning(text: &str) {
+    note(&format!("warning: {text}"));
 }
 
 fn log_bytes(catalog: &Catalog, image: &Image) -> u64 {
@@ -77,6 +79,7 @@ impl Line {
             "from": moment(self.image.at_ms),
             "until": moment(self.until_ms),
             "revision": self.image.revision,
+            "covered_revision": self.covered_revision,
             "image_bytes": self.image.bytes,
             "log_bytes": self.log_bytes,
             "encrypted": self.image.is_sealed,
@@ -86,6 +89,7 @@ impl Line {
     }
 
     fn cells(&self) -> Vec<String> {
+        let unknown = if self.image.is_sealed && self.load_s.is_none() { "needs the key" } else { "unknown" };
         let proved = match (self.image.is_proved, self.load_s) {
             (false, _) => "not yet".to_owned(),
             (true, Some(load_s)) => format!("in {load_s:.1} s"),
@@ -99,6 +103,7 @@ impl Line {
             mebibytes(self.image.bytes),
             mebibytes(self.log_bytes),
             proved,
+            self.covered_revision.map_or_else(|| unknown.to_owned(), |revision| revision.to_string()),
         ]
     }
 }
@@ -115,11 +120,12 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<Wanted, CliErr
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
         note(&format!("warning: --at {} is in the future, so you get the newest state", moment(at_ms)));
     }
+    let place = Place::open(&args.backups.from).map_err(|error| failed(error.into()))?.with_warnings(print_warning);
     Ok(Wanted {
-        place: Place::open(&args.backups.from).map_err(|error| failed(error.into()))?,
+        place: place.clone(),
         key_file: args.backups.backup_key_file.clone(),
         cluster: match args.cluster {
-            None => choose_running_cluster(&args.backups.from, global).await?,
+            None => choose_running_cluster(&place, global).await?,
             chosen => chosen,
         },
         at_ms,
@@ -128,12 +134,12 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<Wanted, CliErr
 }
 
 /// Returns the running cluster's id if it is one of several that have backups in this place.
-async fn choose_running_cluster(from: &str, global: &Global) -> Result<Option<u64>, CliError> {
-    let (_, found) = catalogs(from).await.map_err(failed)?;
+async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option<u64>, CliError> {
+    let found = list_cluster_ids(place).await.map_err(|error| failed(error.into()))?;
     if found.len() < 2 {
         return Ok(None);
     }
-    let chosen = fetch_cluster_id(global).await.filter(|running| found.iter().any(|(id, _)| id == running));
+    let chosen = fetch_cluster_id(global).await.filter(|running| found.contains(running));
     if let Some(id) = chosen {
         note(&format!("using the backups of the running cluster {id:x}; --cluster chooses those of another"));
     }

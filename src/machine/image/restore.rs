@@ -4,6 +4,8 @@
 //! state hash are checked, and what does not fit is a `Fault::Corrupt`; a restored machine has the
 //! hash and gives the answers of the one that was imaged.
 
+pub(in crate::machine) mod verify;
+
 use super::file::Places;
 use crate::machine::image::{
     ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, END, End, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS, NAMESPACE,
@@ -283,16 +285,21 @@ impl Restore {
         for part in decoded {
             for Decoded { blocks, versions, records, value_bytes } in part? {
                 self.records += records;
-                for (first, last) in blocks.iter().filter_map(EncodedBlock::span) {
-                    if first <= self.last {
-                        return Err(corrupt("records out of order"));
-                    }
-                    self.last = last;
-                }
+                self.check_order(&blocks)?;
                 self.value_bytes += value_bytes;
                 self.root.values.store.append_encoded(blocks)?;
                 self.versions.extend(versions);
             }
+        }
+        Ok(())
+    }
+
+    fn check_order(&mut self, blocks: &[EncodedBlock]) -> Result<(), Fault> {
+        for (first, last) in blocks.iter().filter_map(EncodedBlock::span) {
+            if first <= self.last {
+                return Err(corrupt("records out of order"));
+            }
+            self.last = last;
         }
         Ok(())
     }

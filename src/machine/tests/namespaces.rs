@@ -1,7 +1,7 @@
 //! Many namespaces in one log: each is what a lone machine is that got its commands only.
 
 use super::generate::{Dice, next_ms, proposal};
-use super::support::{Rig, put, single, snapshot_of, store};
+use super::support::{Rig, check_streaming_agrees, put, single, snapshot_of, store};
 use crate::machine::apply::{Applied, Outcome};
 use crate::machine::{AppliedAll, LeaseChange, Machine, Machines, Options};
 use crate::model::failure::TooMany;
@@ -33,6 +33,7 @@ fn gathered(write: impl FnOnce(&mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Re
 /// From blocks in memory, and from those in a file, which must come to the same.
 fn restored(options: &Options, blocks: &[Bytes]) -> Result<Machines, Fault> {
     let file = snapshot_of(blocks);
+    check_streaming_agrees(options, blocks);
     let from_memory = Machines::restore(store(), options, blocks.iter().cloned().map(Ok));
     let from_file = Machines::restore_over(file.bytes(), store(), options, file);
     let [memory, file] = [&from_memory, &from_file].map(|restored| restored.as_ref().map(Machines::state_hash));

@@ -2,6 +2,7 @@
 
 use crate::machine::image::restore::Restored;
 use crate::machine::{Applied, Machine, Options, Outcome, TrimStep};
+use crate::machine::{Machines, Spill, Verified};
 use crate::model::{
     Batch, Caller, Command, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition,
     Op, Proposal, PutOp, RangeOp, Rejection, Reply, Revision, Txn, TxnReply,
@@ -11,6 +12,8 @@ use crate::storage::memory::MemoryEngine;
 use crate::storage::simdisk::SimDisk;
 use crate::storage::snapshot::{SnapshotBytes, SnapshotMeta, SnapshotReader, SnapshotStore};
 use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 
 pub(super) fn store() -> Arc<BlockStore> {
@@ -141,11 +144,34 @@ pub(super) fn blocks(machine: &Machine) -> Vec<Bytes> {
 /// From blocks in memory, and from those in a file, which must come to the same.
 pub(super) fn restore(options: &Options, blocks: Vec<Bytes>) -> Result<Machine, Fault> {
     let file = snapshot_of(&blocks);
+    check_streaming_agrees(options, &blocks);
     let from_memory = Machine::restore(store(), options, blocks.into_iter().map(Ok));
     let from_file = Machine::restore_over(file.bytes(), store(), options, file);
     let [memory, file] = [&from_memory, &from_file].map(|restored| restored.as_ref().map(Machine::state_hash));
     assert_eq!(format!("{memory:?}"), format!("{file:?}"));
     from_file
+}
+
+#[derive(Default)]
+struct MemorySpill(BTreeMap<usize, Vec<u8>>);
+
+impl Spill for MemorySpill {
+    fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()> {
+        self.0.entry(pile).or_default().extend(bytes);
+        Ok(())
+    }
+
+    fn take(&mut self, pile: usize) -> io::Result<Box<dyn io::Read>> {
+        Ok(Box::new(io::Cursor::new(self.0.remove(&pile).unwrap())))
+    }
+}
+
+/// Checking an image as a stream must accept, refuse and report the same as loading it.
+pub(super) fn check_streaming_agrees(options: &Options, blocks: &[Bytes]) {
+    let read = || blocks.iter().cloned().map(Ok);
+    let loaded = Machines::restore(store(), options, read()).ok();
+    let loaded = loaded.map(|all| Verified { applied: all.applied(), state_hash: all.state_hash(), keys: all.keys() });
+    assert_eq!(Machines::verify(store(), options, read(), &mut MemorySpill::default()).ok(), loaded);
 }
 
 pub(super) fn snapshot_of(blocks: &[Bytes]) -> SnapshotReader {

@@ -90,6 +90,9 @@ fn certificate(error: &CertificateError) -> String {
         CertificateError::InvalidPurposeContext { .. } => {
             "the certificate is not meant for this (see its extended key usage)".to_owned()
         }
+        CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
+            "the certificate is self-signed or an authority's own, and is not trusted here".to_owned()
+        }
         other => format!("the certificate is refused: {other}"),
     }
 }

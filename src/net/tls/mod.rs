@@ -5,6 +5,7 @@
 //! rustls. It must not know who may do what.
 
 mod about;
+mod bundle;
 mod client;
 mod explain;
 mod files;

@@ -168,8 +168,12 @@ pub(super) fn backups(examined: &Examined) -> Vec<Finding> {
     let mut findings = Vec::new();
     if leader.has_alarm("backup-behind") {
         let why = if leader.backup_trouble.is_empty() { "its log says why" } else { &leader.backup_trouble };
-        let problem = format!("the backup does not go on: {why}");
-        let advice = format!("see that {name} reaches {} and may write there", leader.setting("backup-to"));
+        let (problem, advice) = if why.starts_with("the key object") || why.contains("age-keygen") {
+            (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
+        } else {
+            let advice = format!("see that {name} reaches {} and may write there", leader.setting("backup-to"));
+            (format!("the backup does not go on: {why}"), advice)
+        };
         findings.push(Finding::new(Level::Soon, "backup-behind", problem).of([name]).advice(advice));
     }
     findings.extend(image(leader));

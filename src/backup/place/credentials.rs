@@ -1,0 +1,139 @@
+//! What the vendors' ways to find credentials share: variables, helper programs, token services and renewal.
+
+use super::http::{check_url, find_host};
+use crate::env::{Clock as _, SystemClock};
+use crate::net::root_cause;
+use async_trait::async_trait;
+use bytes::Bytes;
+use object_store::client::{HttpClient, HttpRequest};
+use object_store::{CredentialProvider, Error, HeaderMap};
+use serde_json::Value;
+use std::fmt;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
+/// Assumed for credentials that do not say when they expire, so that a changed file is noticed.
+const DEFAULT_LIFETIME_MS: u64 = 600_000;
+
+/// An empty variable counts as unset.
+pub(super) fn read_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+pub(super) fn read_file(path: &str) -> Result<String, String> {
+    let text = crate::env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+}
+
+pub(super) fn parse_json(text: &str, origin: &str) -> Result<Value, String> {
+    serde_json::from_str(text).map_err(|error| format!("{origin} is not JSON: {error}"))
+}
+
+pub(super) fn read_field(json: &Value, name: &str) -> Result<String, String> {
+    json[name].as_str().map(str::to_owned).ok_or_else(|| format!("the credentials have no field {name}"))
+}
+
+/// The library panics if a credential does not fit into a header.
+pub(super) fn check_printable(value: String, name: &str) -> Result<String, String> {
+    if value.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
+        Ok(value)
+    } else {
+        Err(format!("{name} has a line break or another character that is not printable ASCII"))
+    }
+}
+
+/// Returns what the program printed. `name` stands for it in errors, since arguments may hold secrets.
+pub(super) async fn run_program(name: &str, program: &str, arguments: &[&str]) -> Result<String, String> {
+    let mut command = tokio::process::Command::new(program);
+    let running = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output =
+        tokio::time::timeout(PROGRAM_TIMEOUT, running).await.map_err(|_| format!("{name} did not finish in time"))?;
+    let output = output.map_err(|error| format!("these credentials need {name}, which cannot be run: {error}"))?;
+    if !output.status.success() {
+        let complaint = String::from_utf8_lossy(&output.stderr);
+        return Err(format!(
+            "{name} failed ({}): {}",
+            output.status,
+            complaint.trim().lines().next().unwrap_or_default()
+        ));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// Sends a GET to a token service, or a POST if there is a body.
+pub(super) async fn ask_service(
+    client: &HttpClient,
+    url: &str,
+    headers: &[(&str, &str)],
+    body: String,
+) -> Result<String, String> {
+    check_url(url)?;
+    let host = find_host(url).unwrap_or_default();
+    let request = build_request(url, headers, body).ok_or_else(|| format!("a header for {host} is malformed"))?;
+    let answer = client.execute(request).await.map_err(|error| root_cause(&error))?;
+    let status = answer.status();
+    let body: Bytes = answer.into_body().bytes().await.map_err(|error| format!("{host}: {}", root_cause(&error)))?;
+    let body = String::from_utf8_lossy(&body);
+    if !status.is_success() {
+        let words: Vec<&str> = body.split_whitespace().take(40).collect();
+        return Err(format!("the token service at {host} answered {status}: {}", words.join(" ")));
+    }
+    Ok(body.trim().to_owned())
+}
+
+fn build_request(url: &str, headers: &[(&str, &str)], body: String) -> Option<HttpRequest> {
+    let method = if body.is_empty() { "GET" } else { "POST" };
+    let mut request = HttpRequest::new(body.into());
+    *request.method_mut() = method.parse().ok()?;
+    *request.uri_mut() = url.parse().ok()?;
+    let headers = headers.iter().map(|(name, value)| Some((name.parse().ok()?, value.parse().ok()?)));
+    *request.headers_mut() = headers.collect::<Option<HeaderMap>>()?;
+    Some(request)
+}
+
+/// Where credentials come from.
+pub(super) trait Source: Send + Sync + 'static {
+    type Credential: Send + Sync;
+
+    /// Also returns when they expire, if that is known.
+    fn fetch(&self, now_ms: u64) -> impl Future<Output = Result<(Self::Credential, Option<u64>), String>> + Send;
+}
+
+/// Keeps credentials for half of their lifetime.
+pub(super) struct Cached<S: Source> {
+    source: S,
+    current: Mutex<Option<(Arc<S::Credential>, u64)>>,
+}
+
+impl<S: Source> Cached<S> {
+    pub(super) fn new(source: S) -> Arc<Self> {
+        Arc::new(Self { source, current: Mutex::new(None) })
+    }
+}
+
+impl<S: Source> fmt::Debug for Cached<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Cached")
+    }
+}
+
+#[async_trait]
+impl<S: Source> CredentialProvider for Cached<S> {
+    type Credential = S::Credential;
+
+    async fn get_credential(&self) -> Result<Arc<S::Credential>, Error> {
+        let mut current = self.current.lock().await;
+        let now_ms = SystemClock::new().wall_ms();
+        if let Some((credential, _)) = current.as_ref().filter(|(_, renew_ms)| now_ms < *renew_ms) {
+            return Ok(credential.clone());
+        }
+        let fetched = self.source.fetch(now_ms).await;
+        let (credential, expiry_ms) =
+            fetched.map_err(|why| Error::Generic { store: "credentials", source: why.into() })?;
+        let renew_ms = now_ms.midpoint(expiry_ms.unwrap_or(now_ms + DEFAULT_LIFETIME_MS));
+        Ok(current.insert((Arc::new(credential), renew_ms)).0.clone())
+    }
+}

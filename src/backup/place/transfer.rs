@@ -1,0 +1,219 @@
+//! Moves large objects in parts. A part that fails is tried again on its own.
+//!
+//! A bucket bills the parts of an unfinished upload, and the library cannot list such uploads. So an object
+//! `NAME.XXXXXXXX.upload` holds the id while an upload runs, and the next leader aborts the uploads that it finds.
+
+use super::Place;
+use super::failure::{is_transient, may_be_unsupported};
+use crate::backup::error::BackupError;
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use object_store::multipart::MultipartStore;
+use object_store::{Error, MultipartId, ObjectStoreExt, PutPayload};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::mpsc;
+
+pub(in crate::backup) const MARKER_SUFFIX: &str = ".upload";
+/// The least that S3 takes.
+const PART_BYTES_MIN: u64 = 5 << 20;
+/// Stores allow 10,000. The rest is room for what encryption adds.
+const PARTS_MAX: u64 = 9_000;
+const DOWNLOADS_AHEAD: usize = 3;
+/// With their pauses, they bridge an outage of five minutes.
+const UPLOAD_TRIES: u32 = 64;
+const DOWNLOAD_TRIES: u32 = 5;
+const PAUSE_STEP: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Hears about each try: the error, or `None` if it succeeded.
+pub(in crate::backup) type Observer<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
+
+/// Cuts a stream into parts. All but the last have the same size, as Cloudflare R2 requires.
+pub(in crate::backup) struct Parts {
+    chunks: mpsc::Receiver<Result<Bytes, BackupError>>,
+    rest: Bytes,
+    part_bytes: usize,
+    total_bytes: u64,
+}
+
+impl Parts {
+    pub(in crate::backup) fn new(chunks: mpsc::Receiver<Result<Bytes, BackupError>>, expected_bytes: u64) -> Self {
+        let part_bytes = expected_bytes.div_ceil(PARTS_MAX).next_multiple_of(1 << 20).max(PART_BYTES_MIN);
+        Self {
+            chunks,
+            rest: Bytes::new(),
+            part_bytes: usize::try_from(part_bytes).unwrap_or(usize::MAX),
+            total_bytes: 0,
+        }
+    }
+
+    async fn next(&mut self) -> Result<Option<PutPayload>, BackupError> {
+        let (mut pieces, mut missing) = (Vec::new(), self.part_bytes);
+        while missing > 0 {
+            if self.rest.is_empty() {
+                let Some(chunk) = self.chunks.recv().await else { break };
+                self.rest = chunk?;
+                self.total_bytes += u64::try_from(self.rest.len()).unwrap_or(u64::MAX);
+            }
+            let piece = self.rest.split_to(missing.min(self.rest.len()));
+            missing -= piece.len();
+            pieces.push(piece);
+        }
+        Ok((!pieces.is_empty()).then(|| pieces.into_iter().collect()))
+    }
+}
+
+impl Place {
+    /// Writes a large object as it comes, and returns its length. The object appears only when it is whole.
+    pub(in crate::backup) async fn upload(
+        &self,
+        name: &str,
+        mut parts: Parts,
+        observer: Observer<'_>,
+    ) -> Result<u64, BackupError> {
+        let fallback =
+            self.backend.fallback.as_ref().filter(|_| self.backend.uploads_by_fallback.load(Ordering::Relaxed));
+        match &fallback.unwrap_or(&self.backend.client).uploads {
+            Some(uploads) => {
+                Upload { place: self, uploads: &**uploads, name, observer, is_fallback: fallback.is_some() }
+                    .run(&mut parts)
+                    .await?
+            }
+            None => self.write_file(name, &mut parts).await?,
+        }
+        Ok(parts.total_bytes)
+    }
+
+    /// The library removes its unfinished file if this fails.
+    async fn write_file(&self, name: &str, parts: &mut Parts) -> Result<(), BackupError> {
+        let failed = |error| self.failed(name, &error);
+        let mut upload = self.store().put_multipart(&self.path(name)).await.map_err(failed)?;
+        while let Some(part) = parts.next().await? {
+            upload.put_part(part).await.map_err(failed)?;
+        }
+        upload.complete().await.map(drop).map_err(failed)
+    }
+
+    /// Aborts the upload that a marker names, unless it has ended.
+    pub(in crate::backup) async fn abort_upload(&self, marker: &str) -> Result<(), BackupError> {
+        let name = marker.strip_suffix(MARKER_SUFFIX).and_then(|name| name.rsplit_once('.'));
+        let (Some(uploads), Some((name, _))) = (&self.backend.client.uploads, name) else { return Ok(()) };
+        let Some(id) = self.get(marker).await? else { return Ok(()) };
+        match uploads.abort_multipart(&self.path(name), &String::from_utf8_lossy(&id).into_owned()).await {
+            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed(name, &error)),
+        }
+    }
+
+    /// In a directory, removes the files that a killed writer left. The library names them `NAME#1`, and never lists them.
+    pub(in crate::backup) async fn remove_unfinished_files(&self, below: &str) -> std::io::Result<()> {
+        let Some(dir) = &self.backend.directory else { return Ok(()) };
+        let mut entries = tokio::fs::read_dir(dir.join(below)).await?;
+        while let Some(entry) = entries.next_entry().await? {
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .rsplit_once('#')
+                .is_some_and(|(_, count)| count.parse::<u32>().is_ok())
+            {
+                tokio::fs::remove_file(entry.path()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches an object into a new file.
+    pub(in crate::backup) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
+        let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
+        let path = &self.path(name);
+        let length = self.store().head(path).await.map_err(|error| self.failed(name, &error))?.size;
+        let parts = (0..length.div_ceil(PART_BYTES_MIN)).map(|part| {
+            let range = part * PART_BYTES_MIN..length.min((part + 1) * PART_BYTES_MIN);
+            retry(DOWNLOAD_TRIES, move || self.store().get_range(path, range.clone()), |_| ())
+        });
+        let mut parts = stream::iter(parts).buffered(DOWNLOADS_AHEAD);
+        let mut file = tokio::fs::File::create(file).await.map_err(local)?;
+        while let Some(part) = parts.try_next().await.map_err(|error| self.failed(name, &error))? {
+            file.write_all(&part).await.map_err(local)?;
+        }
+        file.flush().await.map_err(local)
+    }
+}
+
+/// Counts tries and not time, so that a slow link gets as many as a fast one.
+async fn retry<T, F: Future<Output = Result<T, Error>>>(
+    tries: u32,
+    request: impl Fn() -> F,
+    on_failure: impl Fn(&Error),
+) -> Result<T, Error> {
+    for count in 1..tries {
+        match request().await {
+            Err(error) if is_transient(&error) => on_failure(&error),
+            settled => return settled,
+        }
+        tokio::time::sleep(PAUSE_MAX.min(PAUSE_STEP * count)).await;
+    }
+    request().await
+}
+
+/// One upload to a bucket.
+struct Upload<'a> {
+    place: &'a Place,
+    uploads: &'a dyn MultipartStore,
+    name: &'a str,
+    observer: Observer<'a>,
+    is_fallback: bool,
+}
+
+impl Upload<'_> {
+    async fn run(&self, parts: &mut Parts) -> Result<(), BackupError> {
+        let path = self.place.path(self.name);
+        let id = self.send(|| self.uploads.create_multipart(&path)).await?;
+        let marker = format!("{}.{:08x}{MARKER_SUFFIX}", self.name, crc32c::crc32c(id.as_bytes()));
+        let sent = self.send_parts(&id, &marker, parts).await;
+        if sent.is_ok() || self.uploads.abort_multipart(&path, &id).await.is_ok() {
+            // A marker that stays is found and deleted later.
+            drop(self.place.delete(&marker).await);
+        }
+        sent
+    }
+
+    async fn send_parts(&self, id: &MultipartId, marker: &str, parts: &mut Parts) -> Result<(), BackupError> {
+        self.place.put(marker, id.clone().into()).await?;
+        let (path, mut sent) = (self.place.path(self.name), Vec::new());
+        while let Some(part) = parts.next().await? {
+            let number = sent.len();
+            sent.push(self.send(|| self.uploads.put_part(&path, id, number, part.clone())).await?);
+        }
+        self.send(|| self.uploads.complete_multipart(&path, id, sent.clone())).await.map(drop)
+    }
+
+    async fn send<T, F: Future<Output = Result<T, Error>>>(&self, request: impl Fn() -> F) -> Result<T, BackupError> {
+        let answer =
+            retry(UPLOAD_TRIES, request, |error| (self.observer)(Some(&self.place.failed(self.name, error)))).await;
+        (self.observer)(None);
+        answer.map_err(|error| {
+            // Some stores take checksums on small objects, but not on parts. The next upload tries the other way.
+            if may_be_unsupported(&error) {
+                self.place.backend.uploads_by_fallback.store(!self.is_fallback, Ordering::Relaxed);
+            }
+            self.place.failed(self.name, &error)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_encrypted_image_of_any_size_fits_into_ten_thousand_parts() {
+        for bytes in [0, 1 << 20, 9_000 * PART_BYTES_MIN, 49 << 30, 4 << 40] {
+            let part_bytes = Parts::new(mpsc::channel(1).1, bytes).part_bytes as u64;
+            assert!((5 << 20..5 << 30).contains(&part_bytes));
+            assert!((bytes + bytes / 100).div_ceil(part_bytes) <= 10_000, "{bytes}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads the file that `--backup-key-file` names, and recognises keys that must not be taken for a passphrase.
+
+use crate::backup::error::BackupError;
+use age::secrecy::SecretString;
+use age::x25519;
+use std::path::Path;
+use std::str::FromStr;
+
+pub(super) enum Key {
+    Identity(x25519::Identity),
+    /// `misread` names what the file really is, if its first line is no passphrase. 0.2.0 used such lines as one.
+    Passphrase {
+        text: SecretString,
+        misread: Option<&'static str>,
+    },
+}
+
+/// How the first line begins, and what the file is then.
+const FOREIGN: &[(&str, &str)] = &[
+    ("-----BEGIN OPENSSH", "an SSH private key"),
+    ("---- BEGIN SSH2", "an SSH key"),
+    ("PuTTY-User-Key-File", "an SSH key of PuTTY"),
+    ("-----BEGIN AGE ENCRYPTED", "an armored, encrypted age identity"),
+    ("age-encryption.org/", "an encrypted age identity"),
+    ("AGE-PLUGIN-", "the identity of an age plugin"),
+    ("-----BEGIN PGP", "a PGP key"),
+    ("-----BEGIN ", "a key or certificate in PEM form, such as an SSH key"),
+    ("Bag Attributes", "a key or certificate in PEM form"),
+    ("Public key: age1", "the public part of an age identity"),
+];
+
+fn recognise(line: &str) -> Option<&'static str> {
+    if ["ssh-", "ecdsa-", "sk-"].iter().any(|start| line.starts_with(start)) && line.contains(" AAAA") {
+        return Some("an SSH public key");
+    }
+    if ["{", "---"].contains(&line) {
+        return Some("a JSON or YAML document");
+    }
+    FOREIGN.iter().find(|(start, _)| line.starts_with(start)).map(|(_, kind)| *kind)
+}
+
+pub(super) fn refuse(file: &Path, kind: &str) -> BackupError {
+    let fix = "make a key with `age-keygen -o FILE`, or put a passphrase on the file's first line";
+    BackupError::Wanted(format!("{} is {kind}, which cannot encrypt backups: {fix}", file.display()))
+}
+
+pub(super) fn describe_weakness(file: &Path, kind: &str) -> String {
+    format!(
+        "{} is {kind}, and only its first line protects these backups, so others may be able to decrypt them. Make a key \
+         with `age-keygen -o FILE`, restart the members with it as --backup-key-file and with a new --backup-to, then \
+         delete the old backups",
+        file.display()
+    )
+}
+
+pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
+    let wanted = |why: &str| BackupError::Wanted(format!("{}: {why}", file.display()));
+    let bytes = crate::env::read_small_file(file).map_err(|error| wanted(&error.to_string()))?;
+    let Ok(text) = std::str::from_utf8(&bytes) else {
+        return Err(refuse(
+            file,
+            recognise(&String::from_utf8_lossy(&bytes)).unwrap_or("something other than UTF-8 text"),
+        ));
+    };
+    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let line =
+        lines.find(|line| !line.is_empty() && !line.starts_with('#')).ok_or_else(|| wanted("there is no key in it"))?;
+    if line.starts_with("AGE-SECRET-KEY-PQ-") {
+        return Err(refuse(file, "a post-quantum age identity"));
+    }
+    if line.starts_with("AGE-SECRET-KEY-") {
+        return x25519::Identity::from_str(line).map(Key::Identity).map_err(wanted);
+    }
+    if line.starts_with("age1") {
+        return Err(wanted("this is a public key, and each backup is read back: give the file with the secret one"));
+    }
+    Ok(Key::Passphrase { text: SecretString::from(line.to_owned()), misread: recognise(line) })
+}

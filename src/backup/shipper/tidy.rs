@@ -1,0 +1,101 @@
+//! Keeps the place small: aborts abandoned uploads, merges small parts of the log, and deletes what is not needed.
+//!
+//! A failure here loses nothing, so it raises no alarm. Objects under retention are tried again at each look.
+
+use super::{Shipper, Term};
+use crate::backup::catalog::{Catalog, Segment};
+use crate::backup::error::BackupError;
+use crate::backup::rebuild;
+use crate::backup::seal::Seal;
+use crate::backup::segment::Content;
+use futures_util::TryStreamExt;
+use futures_util::future::join_all;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// For each kind of work at one look, so that a backlog does not hold up the next image.
+const TIME_BUDGET: Duration = Duration::from_secs(30);
+const DELETES_AT_ONCE: usize = 16;
+
+impl Shipper {
+    /// Must not run during this member's own upload.
+    pub(super) async fn abort_uploads(&self, work: &Term, catalog: &Catalog) {
+        // There is no such directory before the first image.
+        drop(self.place.remove_unfinished_files(&self.name_object("image", false)).await);
+        for marker in catalog.uploads.iter().map(|name| self.name_object(name, false)) {
+            match self.place.abort_upload(&marker).await {
+                Ok(()) => self.delete_all(work, [marker].into_iter()).await,
+                Err(error) => tracing::warn!("an unfinished upload cannot be aborted, so its parts stay: {error}"),
+            }
+        }
+    }
+
+    pub(super) async fn tidy(&self, work: &Term, seal: &Seal, catalog: &Catalog) {
+        let now_ms = self.consensus.applied().borrow().now_ms;
+        let name = |(bare, is_sealed): (String, bool)| self.name_object(&bare, is_sealed);
+        let merged = self.merge_all(work, seal, catalog).await;
+        let superfluous = catalog.superfluous(now_ms, self.retention.age, self.retention.images);
+        self.delete_all(work, superfluous.into_iter().map(name)).await;
+        self.delete_all(work, self.name_segments(&catalog.merged)).await;
+        self.delete_all(work, self.name_segments(&merged)).await;
+    }
+
+    fn name_segments<'a>(&'a self, segments: &'a [Segment]) -> Box<dyn Iterator<Item = String> + Send + 'a> {
+        Box::new(segments.iter().map(|segment| self.name_object(&segment.name(), segment.is_sealed)))
+    }
+
+    fn has_time(&self, work: &Term, begun: Duration) -> bool {
+        self.clock.monotonic() < begun + TIME_BUDGET && !work.wants_image.load(Ordering::Relaxed)
+    }
+
+    /// Starts with the newest parts, which a restore is most likely to need. Returns the parts that were merged.
+    async fn merge_all(&self, work: &Term, seal: &Seal, catalog: &Catalog) -> Vec<Segment> {
+        let (begun, mut runs, mut merged) = (self.clock.monotonic(), catalog.list_mergeable(), Vec::new());
+        let image_index = catalog.find_newest_proved().map_or(0, |image| image.index);
+        while let Some(parts) = runs.pop().filter(|_| self.has_time(work, begun)) {
+            match self.merge(work, seal, parts).await {
+                Ok(()) => merged.extend_from_slice(parts),
+                Err(error @ BackupError::Store { .. }) => {
+                    tracing::warn!("small parts of the backup's log stay unmerged for now: {error}");
+                    break;
+                }
+                Err(error) if parts.iter().all(|part| part.first > image_index) => {
+                    tracing::warn!(
+                        "the backup's log cannot be read, so the backup begins again with an image: {error}"
+                    );
+                    work.want_image();
+                }
+                Err(error) => tracing::debug!(%error, "older parts of the backup's log stay unmerged"),
+            }
+        }
+        merged
+    }
+
+    async fn merge(&self, work: &Term, seal: &Seal, parts: &[Segment]) -> Result<(), BackupError> {
+        let [first, .., last] = parts else { return Err(BackupError::Wanted("there is nothing to merge".to_owned())) };
+        let (group, mut all) = (self.group(), Content::default());
+        let mut fetched = rebuild::fetch_all((&self.place, seal), &group, parts);
+        while let Some(Content { entries, revision }) = fetched.try_next().await? {
+            all.entries.extend(entries);
+            all.revision = revision;
+        }
+        self.put_segment(seal, &Segment { first: first.first, term: work.term, bytes: 0, ..last.clone() }, &all).await
+    }
+
+    /// Names come oldest first. After a batch that is refused as a whole, the rest is under retention too.
+    async fn delete_all(&self, work: &Term, mut names: impl Iterator<Item = String>) {
+        let begun = self.clock.monotonic();
+        while self.has_time(work, begun) {
+            let batch: Vec<String> = names.by_ref().take(DELETES_AT_ONCE).collect();
+            let results = join_all(batch.iter().map(|name| self.place.delete(name))).await;
+            if let Some(Err(error)) = results.iter().find(|result| result.is_err())
+                && !work.has_logged_retention.swap(true, Ordering::Relaxed)
+            {
+                tracing::info!("old objects of the backup cannot be deleted yet, and will be tried again: {error}");
+            }
+            if results.iter().all(Result::is_err) {
+                return;
+            }
+        }
+    }
+}

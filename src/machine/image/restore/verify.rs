@@ -1,0 +1,198 @@
+//! Checks an image as a stream, with the same result as loading it: order, counts, references and the state hash.
+//!
+//! The hash covers the newest version of each key, but an image is in revision order. So a short digest of each version
+//! goes onto one of many piles, chosen by its key, and the piles are summed one by one. Only leases, users and the other
+//! small tables are loaded.
+
+use super::{Restore, Restored, WRITTEN_TWICE, corrupt, decode, empty};
+use crate::machine::image::{NAMESPACE, RECORDS};
+use crate::machine::state::hash;
+use crate::machine::state::index::KeyRecord;
+use crate::machine::state::numbers::logical_bytes;
+use crate::machine::state::values::Values;
+use crate::machine::writer::{Machine, Options};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Fault, LogPosition, Revision, codec};
+use crate::storage::blocks::BlockStore;
+use bytes::{Buf, BufMut, Bytes};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
+use std::sync::Arc;
+use twox_hash::XxHash3_128;
+
+const PILES: usize = 256;
+const DIGEST_BYTES: usize = 56;
+/// A pile keeps so many digests in memory. Tests have few keys, and must reach the spill too.
+const BUFFERED: usize = if cfg!(test) { 1 } else { 256 };
+
+/// Temporary room outside of memory.
+pub(crate) trait Spill {
+    fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()>;
+    /// Returns what was appended, and empties the pile.
+    fn take(&mut self, pile: usize) -> io::Result<Box<dyn Read>>;
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Verified {
+    pub(crate) applied: Option<LogPosition>,
+    pub(crate) state_hash: u128,
+    pub(crate) keys: u64,
+}
+
+impl Restored {
+    /// Returns machines that have the right hashes but no keys, and the number of keys.
+    pub(in crate::machine) fn verify(
+        store: Arc<BlockStore>,
+        options: &Options,
+        blocks: impl Iterator<Item = Result<Bytes, Fault>>,
+        spill: &mut dyn Spill,
+    ) -> Result<(Self, u64), Fault> {
+        let values = Arc::new(Values::new(store, options.value_cache_bytes));
+        let begin = || Restore::new(empty(&values, options), options, None);
+        let mut piles = Piles { spill, piles: vec![Pile::default(); PILES], keys: 0 };
+        let (mut id, mut restore, mut machines) = (DEFAULT_ID, begin(), Vec::new());
+        for block in blocks {
+            let block = block?;
+            match block.first() {
+                Some(&RECORDS) if restore.header.is_some() && restore.end.is_none() => {
+                    piles.add_block(&block.slice(1..), &mut restore)?
+                }
+                Some(&NAMESPACE) => {
+                    let next = codec::decode("the number of a namespace in the image", &block.slice(1..))?;
+                    if next <= id {
+                        return Err(corrupt("namespaces out of order"));
+                    }
+                    machines.push((id, piles.finish(std::mem::replace(&mut restore, begin()))?));
+                    id = next;
+                }
+                _ => restore.block(&block)?,
+            }
+        }
+        machines.push((id, piles.finish(restore)?));
+        Ok((Self { machines }, piles.keys))
+    }
+}
+
+/// What one block of the image says about one key.
+struct Digest {
+    key_hash: u128,
+    /// The revisions of the key's oldest and newest version in that block.
+    first: Revision,
+    last: Revision,
+    /// Of the newest version.
+    hash: u128,
+    /// 0 if the key is deleted.
+    live_bytes: u64,
+}
+
+impl Digest {
+    fn new(record: &KeyRecord) -> Self {
+        let KeyRecord { key, head, .. } = record;
+        let value_bytes = usize::try_from(head.value_size).unwrap_or(usize::MAX);
+        Self {
+            key_hash: XxHash3_128::oneshot(key),
+            first: record.versions_upto(Revision::MAX).map(|place| place.main).fold(head.main, Revision::min),
+            last: head.main,
+            hash: hash::join(head.hash),
+            live_bytes: if head.is_live() {
+                logical_bytes(key.len(), value_bytes, head.content_type.as_deref())
+            } else {
+                0
+            },
+        }
+    }
+
+    fn write(&self, to: &mut Vec<u8>) {
+        to.put_u128(self.key_hash);
+        to.put_i64(self.first);
+        to.put_i64(self.last);
+        to.put_u128(self.hash);
+        to.put_u64(self.live_bytes);
+    }
+
+    fn read(from: &mut impl Read) -> io::Result<Self> {
+        let mut bytes = [0; DIGEST_BYTES];
+        from.read_exact(&mut bytes)?;
+        let mut bytes = &bytes[..];
+        Ok(Self {
+            key_hash: bytes.get_u128(),
+            first: bytes.get_i64(),
+            last: bytes.get_i64(),
+            hash: bytes.get_u128(),
+            live_bytes: bytes.get_u64(),
+        })
+    }
+}
+
+#[derive(Clone, Default)]
+struct Pile {
+    buffer: Vec<u8>,
+    count: usize,
+}
+
+struct Piles<'a> {
+    spill: &'a mut dyn Spill,
+    piles: Vec<Pile>,
+    /// The live keys of the namespaces that are finished.
+    keys: u64,
+}
+
+fn spill_failed(error: io::Error) -> Fault {
+    Fault::io("use a temporary file to check an image", &error)
+}
+
+impl Piles<'_> {
+    fn add_block(&mut self, block: &Bytes, restore: &mut Restore) -> Result<(), Fault> {
+        let decoded = decode(block, None, false, restore.give_way)?;
+        restore.records += decoded.records;
+        restore.check_order(&decoded.blocks)?;
+        for digest in decoded.versions.iter().map(|record| Digest::new(record)) {
+            let number = usize::from(digest.key_hash.to_le_bytes()[0]);
+            let pile = &mut self.piles[number];
+            if pile.buffer.len() == BUFFERED * DIGEST_BYTES {
+                self.spill.append(number, &pile.buffer).map_err(spill_failed)?;
+                pile.buffer.clear();
+            }
+            digest.write(&mut pile.buffer);
+            pile.count += 1;
+        }
+        Ok(())
+    }
+
+    /// Empties a pile, and returns the newest digest of each key in it.
+    fn take_newest(&mut self, number: usize) -> Result<BTreeMap<u128, Digest>, Fault> {
+        let Pile { buffer, count } = std::mem::take(&mut self.piles[number]);
+        let spilled =
+            if count > BUFFERED { self.spill.take(number).map_err(spill_failed)? } else { Box::new(io::empty()) };
+        let mut digests = Read::chain(spilled, &buffer[..]);
+        let mut newest = BTreeMap::new();
+        for _ in 0..count {
+            let digest = Digest::read(&mut digests).map_err(spill_failed)?;
+            let first = digest.first;
+            if newest.insert(digest.key_hash, digest).is_some_and(|older: Digest| older.last == first) {
+                return Err(corrupt(WRITTEN_TWICE));
+            }
+        }
+        Ok(newest)
+    }
+
+    /// Returns a machine that has the namespace's hash, but none of its keys.
+    fn finish(&mut self, mut restore: Restore) -> Result<Machine, Fault> {
+        let mut unmatched = restore.attachments.len();
+        let attached: BTreeSet<u128> =
+            restore.attachments.drain(..).map(|(key, _)| XxHash3_128::oneshot(&key)).collect();
+        for number in 0..PILES {
+            for digest in self.take_newest(number)?.values().filter(|digest| digest.live_bytes > 0) {
+                restore.root.sum.add(digest.hash);
+                restore.root.numbers.live_bytes += digest.live_bytes;
+                unmatched -= usize::from(attached.contains(&digest.key_hash));
+                self.keys += 1;
+            }
+            (restore.give_way)();
+        }
+        if unmatched > 0 {
+            return Err(corrupt("a lease is attached to a key that does not exist, or a key to two"));
+        }
+        restore.finish().map(Machine::from_root)
+    }
+}

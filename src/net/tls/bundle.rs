@@ -1,0 +1,83 @@
+//! Trusts a file of certificates as OpenSSL's clients do: it may hold authorities, or a server's self-signed certificate.
+
+use super::files::read_certificates;
+use super::{ClientTls, TlsError, provider};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use std::path::Path;
+use std::sync::Arc;
+use x509_parser::time::ASN1Time;
+
+impl ClientTls {
+    /// Trusts the certificates in this file, and the system's authorities.
+    pub(crate) fn load_bundle(path: &Path) -> Result<Self, TlsError> {
+        let certificates = read_certificates(path)?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            certificates.iter().cloned().chain(rustls_native_certs::load_native_certs().certs),
+        );
+        let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
+        let authorities = authorities.map_err(|error| TlsError::of(path, error))?;
+        let mut config = Self::trusting_nobody()?.config();
+        config.dangerous().set_certificate_verifier(Arc::new(Bundle { certificates, authorities }));
+        Ok(Self::of(config))
+    }
+}
+
+#[derive(Debug)]
+struct Bundle {
+    certificates: Vec<CertificateDer<'static>>,
+    authorities: Arc<WebPkiServerVerifier>,
+}
+
+fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
+    let Ok(now) = ASN1Time::from_timestamp(now.as_secs().cast_signed()) else { return false };
+    x509_parser::parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| parsed.validity().is_valid_at(now))
+}
+
+impl ServerCertVerifier for Bundle {
+    fn verify_server_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if !self.certificates.contains(shown) {
+            return self.authorities.verify_server_cert(shown, intermediates, name, ocsp, now);
+        }
+        // `openssl req -x509` marks its certificate as an authority's, and rustls refuses that for a server.
+        verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
+        if is_valid_at(shown, now) {
+            Ok(ServerCertVerified::assertion())
+        } else {
+            Err(CertificateError::Expired.into())
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        shown: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.authorities.verify_tls12_signature(message, shown, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        shown: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.authorities.verify_tls13_signature(message, shown, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.authorities.supported_verify_schemes()
+    }
+}
