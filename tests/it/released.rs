@@ -189,11 +189,19 @@ fn expect_none(release: &Release, when: &str, complaints: &[String]) {
     assert!(complaints.is_empty(), "{} {when}:\n{}", release.0.display(), complaints.join("\n"));
 }
 
+/// A later version may add ready roles, as 0.3.0 adds `on-call`. They are not part of the stored data.
+fn drop_newer_ready_roles(recorded: &Value, found: &mut Value) {
+    if let (Value::Array(recorded), Some(Value::Array(found))) = (&recorded["roles"], found.get_mut("roles")) {
+        found.retain(|role| role["builtin"] != true || recorded.iter().any(|known| known["name"] == role["name"]));
+    }
+}
+
 async fn missing(node: &Node, contents: &Contents) -> Vec<String> {
     let mut complaints = Vec::new();
     for (request, recorded) in contents {
         let mut found = ask(node, request).await;
         shorten(&mut found);
+        drop_newer_ready_roles(recorded, &mut found);
         lacks(recorded, &found, request, &mut complaints);
     }
     complaints

@@ -19,6 +19,8 @@ fn help(binary: &Path, command: &str) -> String {
 /// The first words of the lines below `Commands:`.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    // A long description wraps onto lines that are indented further.
+    let lines = lines.filter(|line| !line.starts_with("   "));
     lines.filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next()).filter(|name| *name != "help")
 }
 
@@ -82,7 +84,7 @@ fn every_released_flag_is_taken() {
 
 #[test]
 fn a_lost_flag_is_found() {
-    let help = "Commands:\n  ls  List\n  help  Print\n\nOptions:\n  -w, --wait <DURATION>\n          --not a flag\n      --all\n  -";
+    let help = "Commands:\n  ls  List\n      all\n  help  Print\n\nOptions:\n  -w, --wait <DURATION>\n          --not a flag\n      --all\n  -";
     assert_eq!(subcommands(help).collect::<Vec<_>>(), ["ls"]);
     let released = Flags::from([("get".to_owned(), flags(help))]);
     assert_eq!(released["get"].len(), 2);
