@@ -209,7 +209,7 @@ impl Shipper {
                     work.troubles
                         .lock()
                         .log
-                        .suspect(BackupError::store(self.place.shown(), why), self.clock.monotonic());
+                        .set_likely_cause(BackupError::store(self.place.shown(), why), self.clock.monotonic());
                 }
                 return end.map_or_else(|| self.consensus.first_logged(), |end| end.saturating_add(1));
             }

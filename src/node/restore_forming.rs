@@ -30,7 +30,8 @@ const ASK_PAUSE: Duration = Duration::from_millis(200);
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// The alarm ends when the other cluster has been silent for this long.
 const SPLIT_SILENCE: Duration = Duration::from_secs(10);
-/// After this long, a member that only the settings name is not asked any more, and the backup no longer admits it.
+/// How long we keep contacting a configured member that has not joined. After that, having restored the same backup
+/// no longer lets it join.
 const AWAITED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// Another member that answered.

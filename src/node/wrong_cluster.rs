@@ -1,7 +1,9 @@
 //! Keeps a member that lost its disk from coming back as an empty store of its own.
 //!
-//! The others refuse its new key, so it would never hear of them. They therefore visit the peer port of each silent member,
-//! and say whom they expect there. Invariants: only a store that was founded alone at this start, and still has no users
+//! Such a member has a new TLS key, which its old cluster refuses, so no Raft message reaches it. The cluster therefore
+//! "visits" each unreachable member: it calls the peer port and says which member it expects there.
+//!
+//! Invariants: only a store that was founded alone at this start, and still has no users
 //! or other members, stops serving; it stays stopped over restarts; no start waits for any of this.
 
 use super::asker::Asker;

@@ -37,7 +37,7 @@ impl Streak {
     }
 
     /// Sets the cause to name if the work turns out to be late.
-    pub(super) fn suspect(&mut self, error: BackupError, now: Duration) {
+    pub(super) fn set_likely_cause(&mut self, error: BackupError, now: Duration) {
         self.0 = Some(Failures { first: now, last: now, error });
     }
 

@@ -35,7 +35,7 @@ impl Shipper {
             let looked = self.look_after_images(work).await;
             self.note(&mut work.troubles.lock().image, looked.as_ref().err());
             let pause = if let Ok((seal, catalog)) = looked {
-                self.tidy(work, seal, &catalog).await;
+                self.merge_and_delete_objects(work, seal, &catalog).await;
                 backoff = LOOK_AFTER_FAILURE;
                 LOOK
             } else {

@@ -30,7 +30,7 @@ impl Shipper {
         }
     }
 
-    pub(super) async fn tidy(&self, work: &Term, seal: &Seal, catalog: &Catalog) {
+    pub(super) async fn merge_and_delete_objects(&self, work: &Term, seal: &Seal, catalog: &Catalog) {
         let now_ms = self.consensus.applied().borrow().now_ms;
         let name = |(bare, is_sealed): (String, bool)| self.name_object(&bare, is_sealed);
         let merged = self.merge_all(work, seal, catalog).await;

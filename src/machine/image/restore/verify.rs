@@ -22,7 +22,7 @@ use twox_hash::XxHash3_128;
 
 const PILES: usize = 256;
 const DIGEST_BYTES: usize = 56;
-/// A pile keeps so many digests in memory. Tests have few keys, and must reach the spill too.
+/// How many digests a pile keeps in memory before it writes them to the `Spill`. Tests use 1 to cover that path.
 const BUFFERED: usize = if cfg!(test) { 1 } else { 256 };
 
 /// Temporary room outside of memory.
