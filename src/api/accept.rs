@@ -12,6 +12,14 @@ struct Range<'a> {
 #[derive(Debug)]
 pub(super) struct Accept<'a>(Vec<Range<'a>>);
 
+/// How much a client wants one media type.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Preference {
+    weight: u16,
+    /// The client named the type itself, not a wildcard.
+    is_named: bool,
+}
+
 impl<'a> Accept<'a> {
     pub(super) fn of(header: &'a str) -> Self {
         let range = |range: &'a str| {
@@ -26,10 +34,10 @@ impl<'a> Accept<'a> {
         Self(header.split(',').filter_map(range).collect())
     }
 
-    /// The range that fits best says how much a type is wanted; true if it names the type itself.
-    fn wants(&self, media_type: &str) -> (u16, bool) {
+    /// The range that fits best says how much a type is wanted.
+    fn find_preference(&self, media_type: &str) -> Preference {
         if self.0.is_empty() {
-            return (1000, false);
+            return Preference { weight: 1000, is_named: false };
         }
         let (kind, subtype) = media_type.split_once('/').unwrap_or((media_type, ""));
         let fit = |range: &Range<'_>| match (range.kind, range.subtype) {
@@ -39,17 +47,17 @@ impl<'a> Accept<'a> {
             _ => None,
         };
         let best = self.0.iter().filter_map(|range| Some((fit(range)?, range.weight))).max();
-        best.map_or((0, false), |(fit, weight)| (weight, fit == 2))
+        best.map(|(fit, weight)| Preference { weight, is_named: fit == 2 }).unwrap_or_default()
     }
 
     /// The most wanted of these types, of which the first is what it gets who has no preference. Of two that are
     /// named alike it is the later one: nobody names it by habit.
     pub(super) fn choose<'t>(&self, types: &[&'t str]) -> Option<&'t str> {
         let mut chosen = None;
-        let mut most = (0, false);
+        let mut most = Preference::default();
         for media_type in types {
-            let wanted = self.wants(media_type);
-            if wanted.0 > 0 && (wanted > most || (wanted == most && wanted.1)) {
+            let wanted = self.find_preference(media_type);
+            if wanted.weight > 0 && (wanted > most || (wanted == most && wanted.is_named)) {
                 (chosen, most) = (Some(*media_type), wanted);
             }
         }

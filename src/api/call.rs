@@ -4,14 +4,15 @@ use super::State;
 use super::accept::Accept;
 use super::body::Body;
 use super::json::{Writer, pretty};
+use super::operation::{Effect, OperationDef};
 use super::problem::Problem;
 use super::rest::query::{Names, Query};
-use super::routes::Operation;
+use super::rest::{fence, keys};
 use super::status::Code;
-use crate::model::Caller;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
+use crate::model::{Caller, Fence};
 use crate::service::audit::Trail;
-use crate::service::{Admission, Admits, Consistency, Context, DryRun, Header, ReadOptions, Service};
+use crate::service::{Admission, Consistency, Context, DryRun, Header, ReadOptions, Service};
 use bytes::Bytes;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
@@ -32,7 +33,7 @@ pub(crate) struct Call {
     pub(crate) parts: Parts,
     /// axum's body is not `Sync`, and handlers hold a `&Call` while they wait.
     pub(crate) body: Option<SyncWrapper<axum::body::Body>>,
-    pub(crate) operation: Operation,
+    pub(crate) operation: &'static OperationDef,
     pub(crate) caller: Caller,
     pub(crate) trail: Option<Arc<Trail>>,
     /// Where `{key}` or `{id}` begins in the path.
@@ -61,6 +62,8 @@ pub(crate) const WRITE: &[&str] = &["dry_run"];
 /// What says in which namespace something is done.
 pub(crate) const NAMESPACE: &[&str] = &["ns"];
 pub(crate) const READ: &[&str] = &["consistency", "max_staleness", "min_revision"];
+/// The parameters of an operation in a namespace that has none of its own.
+pub(crate) const IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 
 impl Call {
     /// Parses the query against the operation's names. `pretty` is known from here on.
@@ -84,7 +87,23 @@ impl Call {
     }
 
     pub(crate) fn key(&self, query: &Query) -> Result<Bytes, Problem> {
-        super::rest::keys::from_path(self.raw_key(), query)
+        keys::from_path(self.raw_key(), query)
+    }
+
+    /// Decodes the name between the route's fixed part and the next slash.
+    pub(crate) fn decode_name(&self, parameter: &str) -> Result<String, Problem> {
+        keys::decode_name(self.raw_key().split('/').next().unwrap_or_default(), self.parts.uri.query(), parameter)
+    }
+
+    /// Like `decode_name`, but refuses an empty name.
+    pub(crate) fn require_name(&self, parameter: &str, what: &str) -> Result<String, Problem> {
+        let name = Some(self.decode_name(parameter)?).filter(|name| !name.is_empty());
+        name.ok_or_else(|| Problem::parameter(parameter, format!("the path names no {what}")))
+    }
+
+    /// Reads the request's fences, and refuses them if the operation would ignore them.
+    pub(crate) fn read_fences(&self) -> Result<Vec<Fence>, Problem> {
+        fence::from_headers(&self.parts.headers, self.operation.effect == Effect::Writes)
     }
 
     pub(crate) fn context(&self, query: &Query) -> Result<Context, Problem> {
@@ -95,7 +114,7 @@ impl Call {
             return Err(Problem::parameter("timeout", format!("`timeout` is between 1ms and {}s", max.as_secs())));
         }
         let (caller, trail, dry_run) = (self.caller.clone(), self.trail.clone(), self.dry_run.clone());
-        Ok(Context { caller, timeout, fences: super::rest::fence::of(self)?, trail, dry_run })
+        Ok(Context { caller, timeout, fences: self.read_fences()?, trail, dry_run })
     }
 
     /// A header's value as text; one that is not visible ASCII is refused, not skipped.
@@ -125,7 +144,7 @@ impl Call {
 
     /// Takes part of the member's byte budget for an answer of this size.
     pub(crate) fn admit_answer(&self, bytes: usize) -> Result<Admission, Problem> {
-        super::limits::admit(&self.service, bytes.saturating_add(ANSWER_BYTES))
+        admit(&self.service, bytes.saturating_add(ANSWER_BYTES))
     }
 
     /// The share of an answer that is given whatever the budget says: what the request's body had, or more.
@@ -154,8 +173,7 @@ impl Call {
             text = pretty(&text);
         }
         text.push(b'\n');
-        let is_owed =
-            self.admission.is_some() || self.operation.mutates() || self.operation.admits() == Admits::Anybody;
+        let is_owed = self.admission.is_some() || self.operation.effect.mutates() || self.operation.is_public();
         let admission = if is_owed { self.share_of_answer(text.len()) } else { self.admit_answer(text.len())? };
         let mut response = Response::new(Body::full(text).admitted(Some(admission)));
         *response.status_mut() = status;
@@ -188,6 +206,15 @@ impl Call {
         let chosen = Accept::of(wanted.as_deref().unwrap_or_default()).choose(types);
         chosen.ok_or_else(|| Problem::new(Code::NotAcceptable, format!("this answer comes as {}", types.join(" or "))))
     }
+}
+
+/// Takes part of the member's budget for bytes in flight.
+pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
+    service.admit(bytes).map_err(|failure| {
+        let (taken, limit) = (service.admitted_bytes(), service.admission_limit());
+        let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
+        Problem::new(Code::Throttled, detail).hint("retry, or raise `admission-bytes`; namespaces share it")
+    })
 }
 
 /// The consistency set of a read.

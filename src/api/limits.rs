@@ -4,6 +4,7 @@
 //! The operation and the namespace tell them apart here. It must not change a refusal's status or code.
 
 use super::problem::Problem;
+use super::receive::SMALLER_VALUE;
 use super::routes::Operation;
 use super::status::Code;
 use crate::model::failure::TooMany;
@@ -12,20 +13,10 @@ use crate::model::limits::{
     REVERT_BYTES_MAX, TOP_REQUESTS_MAX, TXN_OPS_MAX, WATCH_BUFFERED_BYTES_MAX, WATCH_STREAMS_BESIDE, WATCH_STREAMS_MAX,
 };
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::service::Service;
 use crate::service::auth::EntryRefusal;
-use crate::service::{Admission, Service};
 
-pub(super) const SMALLER_VALUE: &str = "send less, or raise `max-request-bytes` on all members";
 const SMALLER_REVERT: &str = "revert the prefixes below this one, one at a time";
-
-/// Takes part of the member's budget for bytes in flight.
-pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
-    service.admit(bytes).map_err(|failure| {
-        let (taken, limit) = (service.admitted_bytes(), service.admission_limit());
-        let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
-        Problem::new(Code::Throttled, detail).hint("retry, or raise `admission-bytes`; namespaces share it")
-    })
-}
 
 /// Words a failure to identify the caller.
 pub(super) fn explain_entry(refusal: EntryRefusal) -> Problem {

@@ -2,25 +2,28 @@
 //!
 //! Invariants: a request is decoded, one service method is called, its answer is encoded. Every
 //! failure goes through `status`; unknown parameters and members are refused, never ignored; a request
-//! for a mutation that fails says whether it may have been applied. The routes are one table. It
-//! must not know raft, the machine or storage.
+//! for a mutation that fails says whether it may have been applied. Each REST operation is one row in
+//! `routes`, and every protocol asks `guard` who is calling. It must not know raft, the machine or storage.
 
 mod accept;
-mod access;
 mod address;
 mod addressed;
 mod body;
 mod browser;
 mod call;
 mod console;
+mod credentials;
 mod dispatch;
 mod etcd;
+mod guard;
 mod json;
 mod limits;
+mod operation;
 mod ops;
 mod problem;
 mod receive;
 mod refusal;
+mod request_id;
 mod rest;
 mod routes;
 mod status;
@@ -28,8 +31,9 @@ mod until;
 
 pub use body::Body;
 pub use dispatch::{handler, monitoring, operation_ids};
+pub use operation::Route;
 pub use ops::lobby;
-pub use routes::{ROUTES, Route};
+pub use routes::ROUTES;
 
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::net::tls::Naming;

@@ -1,7 +1,6 @@
 //! Reading a request's body: bounded in bytes and in time, and admitted before it is read.
 
-use super::call::Call;
-use super::limits::{SMALLER_VALUE, admit};
+use super::call::{Call, admit};
 use super::problem::Problem;
 use super::status::Code;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
@@ -12,6 +11,7 @@ use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT};
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 
+pub(super) const SMALLER_VALUE: &str = "send less, or raise `max-request-bytes` on all members";
 /// A body of unknown length is admitted in steps of this size, as it arrives.
 const STEP_BYTES: usize = 64 << 10;
 /// What a request costs besides its body.

@@ -4,12 +4,13 @@
 
 use super::call::Call;
 use super::problem::Problem;
-use super::routes::ROUTES;
+use super::receive;
 use super::status::Code;
-use super::{receive, rest};
 use serde::Deserialize;
 use std::time::Duration;
 
+/// The audit log records which item of these a refused request was about.
+const COLLECTIONS: [&str; 5] = ["users", "roles", "tokens", "members", "namespaces"];
 const RULES_SHOWN_MAX: usize = 8;
 /// How long a refusal waits for a body that names its target.
 const BODY_WAIT: Duration = Duration::from_secs(1);
@@ -23,7 +24,8 @@ pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
         return problem;
     }
     if let Some(trail) = call.trail.clone()
-        && let Some((kind, name)) = find_target(call).await
+        && let Some(kind) = call.operation.route.path.split('/').find(|part| COLLECTIONS.contains(part))
+        && let Some(name) = read_target_name(call).await
     {
         trail.note_target(kind, &name);
     }
@@ -43,18 +45,15 @@ pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
     }
 }
 
-/// The collection that a request addresses, and the name in its path or body.
-async fn find_target(call: &mut Call) -> Option<(&'static str, String)> {
+/// Reads the name in the path, or else in the body.
+async fn read_target_name(call: &mut Call) -> Option<String> {
     #[derive(Deserialize)]
     struct Named {
         name: String,
     }
-    let route = &ROUTES[call.operation.index()];
-    let kind =
-        route.path.split('/').find(|part| ["users", "roles", "tokens", "members", "namespaces"].contains(part))?;
-    if route.path.contains('{') {
-        return Some((kind, rest::keys::decode_name(call, "name").ok()?));
+    if call.operation.route.path.contains('{') {
+        return call.decode_name("name").ok();
     }
     let body = tokio::time::timeout(BODY_WAIT, receive::whole(call)).await.ok()?.ok()?;
-    Some((kind, serde_json::from_slice::<Named>(&body).ok()?.name))
+    Some(serde_json::from_slice::<Named>(&body).ok()?.name)
 }

@@ -1,207 +1,227 @@
-//! The table of routes: it makes the router and is compared with openapi.yaml, both ways.
+//! The table of REST operations, with one row for each, and the router that is built from it.
+//!
+//! Invariants: a row does not compile without its effect, right, reach and handler. Tests compare the table with
+//! openapi.yaml in both directions.
 
+use super::call::{Call, Outcome};
+use super::guard::Reach;
+use super::operation::{Effect, OperationDef, Route};
+use super::ops::{self, health, metrics, openapi};
+use super::rest::{
+    accounts, auth, changes, claims, cluster, counters, history, hold, import, kv, leases, list, maintenance,
+    namespaces, oidc, ratelimits, revert, top, ttl, txn, watch,
+};
+use crate::model::ClaimKind::{Election, Lock, Semaphore};
+use crate::service::Admits;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter};
+use futures_util::future::BoxFuture;
 
-/// One operation of the HTTP API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Route {
-    /// Upper case, as on the wire.
-    pub method: &'static str,
-    /// As in openapi.yaml; a last segment `{key}` takes the rest of the path, slashes included, `{id}` one.
-    pub path: &'static str,
-    pub operation_id: &'static str,
-}
-
-macro_rules! routes {
-    ($($operation:ident $method:ident $path:literal $id:literal),+ $(,)?) => {
-        /// What a request asks for; a position in `ROUTES`.
+/// Defines `Operation` and `ROUTES` from rows of this form:
+///
+/// `Variant METHOD "path" "operationId": Effect, Admits, Reach => handler;`
+///
+/// After the reach, `field = value` overrides a default of `OperationDef`. A handler is called with the `Call`, and
+/// with the argument in parentheses if the row has one. Its future is boxed unless the row ends with `inline`. That is
+/// for the hottest operations only, because every request's future is as large as the largest inline one.
+macro_rules! operations {
+    ($(
+        $operation:ident $method:ident $path:literal $id:literal:
+        $effect:ident, $admits:ident, $reach:ident $(, $field:ident = $value:literal)*
+        => $($handler:ident)::+ $(($argument:expr))? $($inline:ident)?;
+    )+) => {
+        /// What a request asks for. Its number is its position in `ROUTES`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Operation { $($operation),+ }
 
-        impl Operation {
-            const ALL: &'static [Operation] = &[$(Operation::$operation),+];
-        }
-
         pub const ROUTES: &[Route] = &[$(Route { method: stringify!($method), path: $path, operation_id: $id }),+];
+
+        static DEFS: &[OperationDef] = &[$(OperationDef {
+            $($field: $value,)*
+            ..OperationDef::new(ROUTES[Operation::$operation.index()], Effect::$effect, Admits::$admits, Reach::$reach)
+        }),+];
+
+        impl Operation {
+            const ALL: &[Self] = &[$(Self::$operation),+];
+
+            pub(super) async fn call_handler(self, call: &mut Call) -> Outcome {
+                match self {$(
+                    Self::$operation => operations!(@start $($inline)? ($($handler)::+(call $(, $argument)?))).await,
+                )+}
+            }
+        }
     };
+    (@start inline ($future:expr)) => { $future };
+    (@start ($future:expr)) => { box_future(move || $future) };
 }
 
-routes! {
-    KvGet GET "/v1/kv/{key}" "kvGet",
-    KvHead HEAD "/v1/kv/{key}" "kvHead",
-    KvPut PUT "/v1/kv/{key}" "kvPut",
-    KvPatch PATCH "/v1/kv/{key}" "kvPatch",
-    KvDelete DELETE "/v1/kv/{key}" "kvDelete",
-    KvList GET "/v1/kv" "kvList",
-    KvDeleteRange DELETE "/v1/kv" "kvDeleteRange",
-    Txn POST "/v1/txn" "txn",
-    WatchGet GET "/v1/watch" "watch",
-    HistoryGet GET "/v1/history/{key}" "historyGet",
-    LogGet GET "/v1/log" "logGet",
-    DiffGet GET "/v1/diff" "diffGet",
-    Revert POST "/v1/revert" "revert",
-    CounterGet GET "/v1/counters/{key}" "counterGet",
-    CounterAdd POST "/v1/counters/{key}" "counterAdd",
-    TtlGet GET "/v1/ttl/{key}" "ttlGet",
-    TtlPut PUT "/v1/ttl/{key}" "ttlPut",
-    TtlDelete DELETE "/v1/ttl/{key}" "ttlDelete",
-    LeaseGrant POST "/v1/leases" "leaseGrant",
-    LeaseList GET "/v1/leases" "leaseList",
-    LeaseGet GET "/v1/leases/{id}" "leaseGet",
-    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke",
-    LeaseKeepalive POST "/v1/leases/{id}/keepalive" "leaseKeepalive",
-    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold",
-    RateGet GET "/v1/ratelimits/{key}" "rateGet",
-    RateTake POST "/v1/ratelimits/{key}" "rateTake",
-    RateReset DELETE "/v1/ratelimits/{key}" "rateReset",
-    LockList GET "/v1/locks" "lockList",
-    LockGet GET "/v1/locks/{name}" "lockGet",
-    LockAcquire POST "/v1/locks/{name}" "lockAcquire",
-    LockBreak DELETE "/v1/locks/{name}" "lockBreak",
-    LockHold POST "/v1/locks/{name}/hold" "lockHold",
-    LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet",
-    LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease",
-    SemaphoreList GET "/v1/semaphores" "semaphoreList",
-    SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet",
-    SemaphoreAcquire POST "/v1/semaphores/{name}" "semaphoreAcquire",
-    SemaphoreBreak DELETE "/v1/semaphores/{name}" "semaphoreBreak",
-    SemaphoreHold POST "/v1/semaphores/{name}/hold" "semaphoreHold",
-    SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet",
-    SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease",
-    ElectionList GET "/v1/elections" "electionList",
-    ElectionGet GET "/v1/elections/{name}" "electionGet",
-    ElectionCampaign POST "/v1/elections/{name}" "electionCampaign",
-    ElectionHold POST "/v1/elections/{name}/hold" "electionHold",
-    ElectionObserve GET "/v1/elections/{name}/observe" "electionObserve",
-    ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet",
-    ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim",
-    ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign",
-    KvImport POST "/v1/import" "kvImport",
-    Compact POST "/v1/compact" "compact",
-    ClusterGet GET "/v1/cluster" "clusterGet",
-    MemberList GET "/v1/cluster/members" "memberList",
-    MemberAdd POST "/v1/cluster/members" "memberAdd",
-    MemberGet GET "/v1/cluster/members/{id}" "memberGet",
-    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch",
-    MemberRemove DELETE "/v1/cluster/members/{id}" "memberRemove",
-    MemberPromote POST "/v1/cluster/members/{id}/promote" "memberPromote",
-    MemberReplace POST "/v1/cluster/members/{id}/replace" "memberReplace",
-    LeaderMove POST "/v1/cluster/leader" "leaderMove",
-    AuthGet GET "/v1/auth" "authGet",
-    AuthPut PUT "/v1/auth" "authPut",
-    AuthWays GET "/v1/auth/login" "authWays",
-    AuthLogin POST "/v1/auth/login" "authLogin",
-    AuthOidc POST "/v1/auth/oidc" "authOidc",
-    AuthLogout POST "/v1/auth/logout" "authLogout",
-    AuthWhoami GET "/v1/auth/whoami" "authWhoami",
-    AuthCheck POST "/v1/auth/check" "authCheck",
-    AuthWho POST "/v1/auth/who" "authWho",
-    UserList GET "/v1/users" "userList",
-    UserAdd POST "/v1/users" "userAdd",
-    UserGet GET "/v1/users/{name}" "userGet",
-    UserPatch PATCH "/v1/users/{name}" "userPatch",
-    UserDelete DELETE "/v1/users/{name}" "userDelete",
-    RoleList GET "/v1/roles" "roleList",
-    RoleAdd POST "/v1/roles" "roleAdd",
-    RoleGet GET "/v1/roles/{name}" "roleGet",
-    RolePut PUT "/v1/roles/{name}" "rolePut",
-    RolePatch PATCH "/v1/roles/{name}" "rolePatch",
-    RoleDelete DELETE "/v1/roles/{name}" "roleDelete",
-    TokenList GET "/v1/tokens" "tokenList",
-    TokenAdd POST "/v1/tokens" "tokenAdd",
-    TokenDelete DELETE "/v1/tokens/{id}" "tokenDelete",
-    NamespaceList GET "/v1/namespaces" "namespaceList",
-    NamespaceAdd POST "/v1/namespaces" "namespaceAdd",
-    NamespaceGet GET "/v1/namespaces/{name}" "namespaceGet",
-    NamespacePatch PATCH "/v1/namespaces/{name}" "namespacePatch",
-    NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete",
-    StatusGet GET "/v1/status" "statusGet",
-    TopGet GET "/v1/top" "topGet",
-    HashGet GET "/v1/hash" "hashGet",
-    ConfigGet GET "/v1/config" "configGet",
-    LogLevelPut PUT "/v1/log-level" "logLevelPut",
-    SnapshotGet GET "/v1/snapshot" "snapshotGet",
-    Restore POST "/v1/restore" "restore",
-    Livez GET "/livez" "livez",
-    LivezCheck GET "/livez/{id}" "livezCheck",
-    Readyz GET "/readyz" "readyz",
-    ReadyzCheck GET "/readyz/{id}" "readyzCheck",
-    Health GET "/health" "health",
-    Version GET "/version" "version",
-    Metrics GET "/metrics" "metrics",
-    OpenapiYaml GET "/openapi.yaml" "openapiYaml",
-    OpenapiJson GET "/openapi.json" "openapiJson",
-    Root GET "/" "root",
+operations! {
+    KvGet GET "/v1/kv/{key}" "kvGet": Reads, Users, Namespace => kv::get inline;
+    KvHead HEAD "/v1/kv/{key}" "kvHead": Reads, Users, Namespace, audit_name = "kvGet" => kv::get inline;
+    KvPut PUT "/v1/kv/{key}" "kvPut": Writes, Users, Namespace => kv::put inline;
+    KvPatch PATCH "/v1/kv/{key}" "kvPatch": Writes, Users, Namespace => kv::patch;
+    KvDelete DELETE "/v1/kv/{key}" "kvDelete": Writes, Users, Namespace => kv::delete;
+    KvList GET "/v1/kv" "kvList": Reads, Users, Namespace, audit_name = "kvGet" => list::get;
+    KvDeleteRange DELETE "/v1/kv" "kvDeleteRange": Writes, Users, Namespace, audit_name = "kvDelete" => list::delete;
+    Txn POST "/v1/txn" "txn": Writes, Users, Namespace => txn::post;
+    WatchGet GET "/v1/watch" "watch": Streams, Users, Namespace => watch::get;
+
+    HistoryGet GET "/v1/history/{key}" "historyGet": Reads, Users, Namespace => history::get;
+    LogGet GET "/v1/log" "logGet": Reads, Users, Namespace => changes::log;
+    DiffGet GET "/v1/diff" "diffGet": Reads, Users, Namespace => changes::diff;
+    Revert POST "/v1/revert" "revert": Writes, Users, Namespace => revert::post;
+
+    CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
+    CounterAdd POST "/v1/counters/{key}" "counterAdd": Writes, Users, Namespace => counters::add;
+    TtlGet GET "/v1/ttl/{key}" "ttlGet": Reads, Users, Namespace => ttl::get;
+    TtlPut PUT "/v1/ttl/{key}" "ttlPut": Writes, Users, Namespace => ttl::put;
+    TtlDelete DELETE "/v1/ttl/{key}" "ttlDelete": Writes, Users, Namespace => ttl::delete;
+
+    LeaseGrant POST "/v1/leases" "leaseGrant": Writes, Users, Namespace => leases::grant;
+    LeaseList GET "/v1/leases" "leaseList": Reads, Users, Namespace => leases::list;
+    LeaseGet GET "/v1/leases/{id}" "leaseGet": Reads, Users, Namespace => leases::get;
+    LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke": Writes, Users, Namespace => leases::revoke;
+    LeaseKeepalive POST "/v1/leases/{id}/keepalive" "leaseKeepalive":
+        WritesUnfenced, Users, Namespace => leases::keep_alive;
+    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold": WritesUnfenced, Users, Namespace => hold::post;
+
+    RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
+    RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take;
+    RateReset DELETE "/v1/ratelimits/{key}" "rateReset": Writes, Users, Namespace => ratelimits::reset;
+
+    LockList GET "/v1/locks" "lockList": Reads, Users, Namespace => claims::list(Lock);
+    LockGet GET "/v1/locks/{name}" "lockGet": Reads, Users, Namespace => claims::get(Lock);
+    LockAcquire POST "/v1/locks/{name}" "lockAcquire": Writes, Users, Namespace => claims::acquire(Lock);
+    LockBreak DELETE "/v1/locks/{name}" "lockBreak": Writes, Users, Namespace => claims::break_claims(Lock);
+    LockHold POST "/v1/locks/{name}/hold" "lockHold": Writes, Users, Namespace => claims::hold(Lock);
+    LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
+        Reads, Users, Namespace => claims::claim_get(Lock);
+    LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
+        Writes, Users, Namespace => claims::release(Lock);
+
+    SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list(Semaphore);
+    SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get(Semaphore);
+    SemaphoreAcquire POST "/v1/semaphores/{name}" "semaphoreAcquire":
+        Writes, Users, Namespace => claims::acquire(Semaphore);
+    SemaphoreBreak DELETE "/v1/semaphores/{name}" "semaphoreBreak":
+        Writes, Users, Namespace => claims::break_claims(Semaphore);
+    SemaphoreHold POST "/v1/semaphores/{name}/hold" "semaphoreHold":
+        Writes, Users, Namespace => claims::hold(Semaphore);
+    SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
+        Reads, Users, Namespace => claims::claim_get(Semaphore);
+    SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
+        Writes, Users, Namespace => claims::release(Semaphore);
+
+    ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list(Election);
+    ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::watch_leader;
+    ElectionCampaign POST "/v1/elections/{name}" "electionCampaign":
+        Writes, Users, Namespace => claims::acquire(Election);
+    ElectionHold POST "/v1/elections/{name}/hold" "electionHold": Writes, Users, Namespace => claims::hold(Election);
+    ElectionObserve GET "/v1/elections/{name}/observe" "electionObserve": Streams, Users, Namespace => claims::observe;
+    ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
+        Reads, Users, Namespace => claims::claim_get(Election);
+    ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
+        Writes, Users, Namespace => claims::proclaim;
+    ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
+        Writes, Users, Namespace => claims::release(Election);
+
+    KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
+    Compact POST "/v1/compact" "compact": Writes, Users, Namespace, administers = true => maintenance::compact;
+
+    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster => cluster::get;
+    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => cluster::members;
+    MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => cluster::add;
+    MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => cluster::member;
+    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => cluster::patch;
+    MemberRemove DELETE "/v1/cluster/members/{id}" "memberRemove":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::remove;
+    MemberPromote POST "/v1/cluster/members/{id}/promote" "memberPromote":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::promote;
+    MemberReplace POST "/v1/cluster/members/{id}/replace" "memberReplace":
+        WritesUnfenced, Operators, Cluster => cluster::replace;
+    LeaderMove POST "/v1/cluster/leader" "leaderMove":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::leader;
+
+    AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get;
+    AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::put;
+    AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::ways;
+    AuthLogin POST "/v1/auth/login" "authLogin": WritesUnfenced, Anybody, Namespace, administers = true => auth::login;
+    AuthOidc POST "/v1/auth/oidc" "authOidc": Reads, Anybody, Namespace, administers = true => oidc::post;
+    AuthLogout POST "/v1/auth/logout" "authLogout":
+        WritesUnfenced, Users, Namespace, administers = true => auth::logout;
+    AuthWhoami GET "/v1/auth/whoami" "authWhoami": Reads, Users, Namespace => auth::whoami;
+    AuthCheck POST "/v1/auth/check" "authCheck": Reads, Users, Namespace => auth::check;
+    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace => auth::who;
+
+    // Users may see their own record and roles, and change their own password. The auth tables decide that.
+    UserList GET "/v1/users" "userList": Reads, Root, Namespace => accounts::users;
+    UserAdd POST "/v1/users" "userAdd": WritesUnfenced, Root, Namespace => accounts::add_user;
+    UserGet GET "/v1/users/{name}" "userGet": Reads, Users, Namespace => accounts::user;
+    UserPatch PATCH "/v1/users/{name}" "userPatch":
+        WritesUnfenced, Users, Namespace, administers = true => accounts::patch_user;
+    UserDelete DELETE "/v1/users/{name}" "userDelete": WritesUnfenced, Root, Namespace => accounts::delete_user;
+    RoleList GET "/v1/roles" "roleList": Reads, Root, Namespace => accounts::roles;
+    RoleAdd POST "/v1/roles" "roleAdd": WritesUnfenced, Root, Namespace => accounts::add_role;
+    RoleGet GET "/v1/roles/{name}" "roleGet": Reads, Users, Namespace => accounts::role;
+    RolePut PUT "/v1/roles/{name}" "rolePut": WritesUnfenced, Root, Namespace => accounts::put_role;
+    RolePatch PATCH "/v1/roles/{name}" "rolePatch": WritesUnfenced, Root, Namespace => accounts::patch_role;
+    RoleDelete DELETE "/v1/roles/{name}" "roleDelete": WritesUnfenced, Root, Namespace => accounts::delete_role;
+    TokenList GET "/v1/tokens" "tokenList": Reads, Root, Namespace => accounts::tokens;
+    TokenAdd POST "/v1/tokens" "tokenAdd": WritesUnfenced, Root, Namespace => accounts::add_token;
+    TokenDelete DELETE "/v1/tokens/{id}" "tokenDelete": WritesUnfenced, Root, Namespace => accounts::delete_token;
+
+    NamespaceList GET "/v1/namespaces" "namespaceList": Reads, Root, Cluster => namespaces::get_all;
+    NamespaceAdd POST "/v1/namespaces" "namespaceAdd": WritesUnfenced, Root, Cluster => namespaces::add;
+    // Whoever may use a namespace may see what it holds.
+    NamespaceGet GET "/v1/namespaces/{name}" "namespaceGet": Reads, Users, Namespace => namespaces::get;
+    NamespacePatch PATCH "/v1/namespaces/{name}" "namespacePatch": WritesUnfenced, Root, Cluster => namespaces::patch;
+    NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete":
+        WritesUnfenced, Root, Cluster => namespaces::delete;
+
+    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace => maintenance::status;
+    // It reveals everybody's keys.
+    TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster => top::get;
+    HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::hash;
+    ConfigGet GET "/v1/config" "configGet":
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::config;
+    LogLevelPut PUT "/v1/log-level" "logLevelPut":
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::log_level;
+    SnapshotGet GET "/v1/snapshot" "snapshotGet":
+        Streams, Backups, Namespace, administers = true => maintenance::snapshot;
+    Restore POST "/v1/restore" "restore": WritesUnfenced, Root, Namespace => maintenance::restore;
+
+    Livez GET "/livez" "livez": Reads, Anybody, Member => health::livez;
+    LivezCheck GET "/livez/{id}" "livezCheck": Reads, Anybody, Member => health::livez;
+    Readyz GET "/readyz" "readyz": Reads, Anybody, Member => health::readyz;
+    ReadyzCheck GET "/readyz/{id}" "readyzCheck": Reads, Anybody, Member => health::readyz;
+    Health GET "/health" "health": Reads, Anybody, Namespace => health::health;
+    Version GET "/version" "version": Reads, Anybody, Member => ops::version;
+    Metrics GET "/metrics" "metrics": Reads, Anybody, Namespace => metrics::metrics;
+    OpenapiYaml GET "/openapi.yaml" "openapiYaml": Reads, Anybody, Member => openapi::yaml;
+    OpenapiJson GET "/openapi.json" "openapiJson": Reads, Anybody, Member => openapi::json;
+    Root GET "/" "root": Reads, Anybody, Member => ops::root;
 }
 
 impl Operation {
-    pub(crate) fn index(self) -> usize {
+    pub(super) const fn index(self) -> usize {
         self as usize
     }
 
-    pub(crate) fn at(index: usize) -> Option<Self> {
-        Self::ALL.get(index).copied()
+    pub(super) const fn def(self) -> &'static OperationDef {
+        &DEFS[self.index()]
     }
 
-    /// True if it can change the store, so that a failure must say whether it did.
-    pub(crate) fn mutates(self) -> bool {
-        use Operation::{Compact, CounterAdd, KvDelete, KvDeleteRange, KvImport, KvPatch, KvPut, Txn};
-        use Operation::{LeaderMove, MemberAdd, MemberPatch, MemberPromote, MemberRemove, MemberReplace};
-        use Operation::{LeaseGrant, LeaseHold, LeaseKeepalive, LeaseRevoke, TtlDelete, TtlPut};
-        use Operation::{RateReset, RateTake};
-        matches!(self, KvPut | KvPatch | KvDelete | KvDeleteRange | KvImport | Txn | CounterAdd | Compact)
-            || matches!(self, LeaderMove | MemberAdd | MemberPatch | MemberPromote | MemberRemove | MemberReplace)
-            || matches!(self, LeaseGrant | LeaseHold | LeaseKeepalive | LeaseRevoke | TtlDelete | TtlPut)
-            || matches!(self, RateReset | RateTake | Self::Restore | Self::Revert)
-            || matches!(self, Self::NamespaceAdd | Self::NamespacePatch | Self::NamespaceDelete)
-            || self.changes_claims()
-            || self.changes_accounts()
-    }
-
-    /// Users, roles, tokens, and whether they count.
-    pub(crate) fn changes_accounts(self) -> bool {
-        use Operation::{AuthLogin, AuthLogout, AuthPut, RoleAdd, RoleDelete, RolePut};
-        use Operation::{TokenAdd, TokenDelete, UserAdd, UserDelete, UserPatch};
-        matches!(self, AuthPut | AuthLogin | AuthLogout | UserAdd | UserPatch | UserDelete)
-            || matches!(self, RoleAdd | RolePut | Self::RolePatch | RoleDelete | TokenAdd | TokenDelete)
-    }
-
-    fn changes_claims(self) -> bool {
-        use Operation::{
-            ElectionCampaign, ElectionHold, ElectionProclaim, ElectionResign, LockAcquire, LockBreak, LockHold,
-            LockRelease, SemaphoreAcquire, SemaphoreBreak, SemaphoreHold, SemaphoreRelease,
-        };
-        matches!(
-            self,
-            LockAcquire
-                | LockBreak
-                | LockHold
-                | LockRelease
-                | SemaphoreAcquire
-                | SemaphoreBreak
-                | SemaphoreHold
-                | SemaphoreRelease
-                | ElectionCampaign
-                | ElectionHold
-                | ElectionProclaim
-                | ElectionResign
-        )
-    }
-
-    /// Whether the path holds a name that may be any text.
-    pub(crate) fn has_name_in_path(self) -> bool {
-        const ROOTS: [&str; 6] =
-            ["/v1/locks/", "/v1/semaphores/", "/v1/elections/", "/v1/users/", "/v1/roles/", "/v1/cluster/members/"];
-        ROOTS.iter().any(|root| ROUTES[self.index()].path.starts_with(root))
-    }
-
-    /// Streams have no HEAD: their length is unknown and their cost is the whole.
     fn streams(self) -> bool {
-        matches!(self, Self::SnapshotGet | Self::WatchGet | Self::ElectionObserve)
+        self.def().effect == Effect::Streams
     }
+}
+
+/// Builds the future in a stack frame of its own, so that `call_handler` does not need room for all of them.
+#[inline(never)]
+fn box_future<'a, F: Future<Output = Outcome> + Send + 'a>(start: impl FnOnce() -> F) -> BoxFuture<'a, Outcome> {
+    Box::pin(start())
 }
 
 /// All operations of one path.
@@ -330,6 +350,13 @@ mod tests {
     fn operation_ids_are_unique() {
         let ids: BTreeSet<_> = ROUTES.iter().map(|route| route.operation_id).collect();
         assert_eq!(ids.len(), ROUTES.len());
+    }
+
+    #[test]
+    fn audit_names_are_operation_ids() {
+        for def in DEFS {
+            assert!(ROUTES.iter().any(|route| route.operation_id == def.audit_name), "{def:?}");
+        }
     }
 
     #[test]

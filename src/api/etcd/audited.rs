@@ -1,7 +1,8 @@
 //! Calls as the audit log tells them: one line each, when the answer begins. Of a stream of watches, each watch has one.
 
-use super::super::access::{client, find_rest_operation, known_method, method_administers, method_admits};
-use super::super::dispatch::given_id;
+use super::methods::MethodDef;
+use crate::api::credentials::client;
+use crate::api::request_id;
 use crate::service::audit::{Ending, Request as Told, Trail};
 use crate::service::{Admits, Service};
 use axum::extract::Request;
@@ -13,22 +14,18 @@ use tonic::Code;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ByGateway;
 
-/// Notes that a call has come; `None` if nobody wants to know.
-pub(super) fn begin(service: &Service, request: &mut Request) -> Option<Arc<Trail>> {
-    let path = request.uri().path();
-    let trail = service.audit().begin(|| {
-        let (_, operation) = known_method(path).unwrap_or_default();
-        Told {
-            api: if request.extensions().get::<ByGateway>().is_some() { "gateway" } else { "grpc" },
-            operation,
-            address: client(request.extensions()),
-            request_id: given_id(request.headers()).unwrap_or_default(),
-            administers: method_administers(operation),
-            is_public: method_admits(path) == Admits::Anybody,
-        }
+/// Begins the audit trail of a call. Returns `None` if nothing is audited.
+pub(super) fn begin(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {
+    let trail = service.audit().begin(|| Told {
+        api: if request.extensions().get::<ByGateway>().is_some() { "gateway" } else { "grpc" },
+        operation: method.name(),
+        address: client(request.extensions()),
+        request_id: request_id::find(request.headers()).unwrap_or_default(),
+        administers: method.administers,
+        is_public: method.right.admits == Admits::Anybody,
     })?;
-    if let Some(operation) = known_method(path).and_then(|(_, method)| find_rest_operation(method)) {
-        trail.note_action(operation.name_action());
+    if let Some(name) = method.audit_name {
+        trail.note_action(name);
     }
     request.extensions_mut().insert(Arc::clone(&trail));
     Some(trail)

@@ -3,12 +3,13 @@
 //! Invariant: what is checked here is only whether a request makes sense; who may do what is decided
 //! below. A password goes from the request into `service` and nowhere else.
 
+use super::Door;
 use super::convert::{header, range_of};
 use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, known};
 use super::pb::authpb;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::auth_server::Auth;
-use super::{Door, client};
+use crate::api::credentials::client;
 use crate::model::{Access, KeyRange, Permission};
 use crate::service::Password;
 use authpb::permission::Type;

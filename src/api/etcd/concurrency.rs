@@ -34,7 +34,7 @@ impl Lock for Door {
     async fn lock(&self, request: Request<lock::LockRequest>) -> Result<Response<lock::LockResponse>, Status> {
         let (context, wait) = (self.context(&request)?, deadline(request.metadata()));
         let lock::LockRequest { name, lease } = request.into_inner();
-        let (at, entry) = self.enter(&context, (name, lease, None), wait).await?;
+        let (at, entry) = self.enter(&context, name, lease, None, wait).await?;
         Ok(Response::new(lock::LockResponse { header: Some(at), key: entry.key }))
     }
 
@@ -60,7 +60,7 @@ impl Election for Door {
     ) -> Result<Response<election::CampaignResponse>, Status> {
         let (context, wait) = (self.context(&request)?, deadline(request.metadata()));
         let election::CampaignRequest { name, lease, value } = request.into_inner();
-        let (at, entry) = self.enter(&context, (name.clone(), lease, Some(value)), wait).await?;
+        let (at, entry) = self.enter(&context, name.clone(), lease, Some(value), wait).await?;
         let leader = election::LeaderKey { name, key: entry.key, rev: entry.token, lease: entry.lease };
         Ok(Response::new(election::CampaignResponse { header: Some(at), leader: Some(leader) }))
     }
@@ -143,7 +143,9 @@ impl Door {
     async fn enter(
         &self,
         context: &Context,
-        (name, lease, value): (Bytes, LeaseId, Option<Bytes>),
+        name: Bytes,
+        lease: LeaseId,
+        value: Option<Bytes>,
         wait: Option<Duration>,
     ) -> Result<(pb::ResponseHeader, QueueEntry), Status> {
         let request = QueueRequest { name, lease: Some(lease).filter(|id| *id != 0), ttl_ms: SESSION_TTL_MS, value };

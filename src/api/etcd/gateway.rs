@@ -7,10 +7,10 @@
 use super::audited::ByGateway;
 use super::given::{Given, to_message};
 use super::json::{Chunks, Transcript, to_json};
-use super::pieces::PIECE_BYTES;
-use super::{Etcd, FRAME_HEAD, pb, plain};
+use super::pieces::{FRAME_HEAD, PIECE_BYTES};
+use super::{Etcd, pb, plain};
 use crate::api::addressed::{self, Addressed};
-use crate::api::dispatch::X_REQUEST_ID;
+use crate::api::request_id::X_REQUEST_ID;
 use crate::env::Clock;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
 use crate::net::tls::Certificate;
@@ -94,13 +94,13 @@ const JSON_FACTOR: usize = 2;
 const METADATA_PREFIX: &str = "grpc-metadata-";
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
-#[derive(Debug, Clone)]
-pub(super) struct Gateway {
-    methods: Arc<BTreeMap<&'static str, MethodDescriptor>>,
+#[derive(Debug)]
+pub(crate) struct Gateway {
+    methods: BTreeMap<&'static str, MethodDescriptor>,
 }
 
 impl Gateway {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap_or_default();
         let methods = PATHS.iter().filter_map(|(path, name)| {
             let (service, method) = name.rsplit_once('.')?;
@@ -108,10 +108,10 @@ impl Gateway {
             let method = service.methods().find(|known| known.name() == method)?;
             Some((*path, method))
         });
-        Self { methods: Arc::new(methods.collect()) }
+        Self { methods: methods.collect() }
     }
 
-    pub(super) async fn answer(&self, etcd: &Etcd, request: Request) -> Response {
+    pub(in crate::api) async fn answer(&self, etcd: &Etcd, request: Request) -> Response {
         let path = request.uri().path();
         let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
         let Some(method) = self.methods.get(path) else { return refused(&Status::not_found("Not Found")) };
@@ -433,7 +433,7 @@ fn answered(status: StatusCode, body: Body) -> Response {
     response
 }
 
-pub(super) fn refused(status: &Status) -> Response {
+pub(crate) fn refused(status: &Status) -> Response {
     let (code, message) = (i32::from(status.code()), status.message());
     let body = json!({"error": message, "code": code, "message": message});
     answered(http_status(status.code()), Body::from(body.to_string()))

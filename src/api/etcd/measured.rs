@@ -1,6 +1,6 @@
 //! Calls as metrics count them: the bytes of both sides, and how each ends.
 
-use crate::api::access::known_method;
+use super::methods::MethodDef;
 use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics};
 use axum::body::Body as Plain;
 use axum::extract::Request;
@@ -11,22 +11,12 @@ use hyper::header::HeaderMap;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// With streams of answers; the rest have one.
-const SERVER_STREAMS: [&str; 4] = ["RangeStream", "Snapshot", "Observe", "Watch"];
-/// With streams both ways.
-const BOTH_STREAM: [&str; 3] = ["LeaseKeepAlive", "ServerReflectionInfo", "Watch"];
-
-/// Begins to count; `None` for what is no method.
-pub(super) fn begin(metrics: &GrpcMetrics, path: &str) -> Option<GrpcCall> {
-    let (grpc_service, grpc_method) = known_method(path)?;
-    // etcd's watch takes requests on its stream, that of health none.
-    let is_health = grpc_service.starts_with("grpc.health");
-    let grpc_type = match grpc_method {
-        method if BOTH_STREAM.contains(&method) && !is_health => "bidi_stream",
-        method if SERVER_STREAMS.contains(&method) => "server_stream",
-        _ => "unary",
-    };
-    Some(metrics.begin(GrpcMethod { grpc_type, grpc_service, grpc_method }))
+pub(super) fn begin(metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
+    metrics.begin(GrpcMethod {
+        grpc_type: method.grpc_type,
+        grpc_service: method.service(),
+        grpc_method: method.name(),
+    })
 }
 
 pub(super) fn received(request: Request, metrics: &GrpcMetrics) -> Request {

@@ -11,7 +11,7 @@ mod cluster;
 mod concurrency;
 mod convert;
 mod errors;
-mod gateway;
+pub(super) mod gateway;
 mod given;
 mod health;
 mod json;
@@ -19,19 +19,19 @@ mod kv;
 mod lease;
 mod maintenance;
 mod measured;
+mod methods;
 mod pb;
 mod pieces;
 mod watch;
 
-use super::access::{Credentials, client, is_on_call_method, method_admits};
+use super::guard::{Guard, Identified, Protocol, Right, Unidentified};
 use super::until::{Last, until};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
+use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
 use crate::net::{Encrypted, NoPlace};
 use crate::service::audit::Trail;
-use crate::service::auth::jwt::Bearer;
-use crate::service::{Admission, Admits, Context, Service};
+use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
@@ -39,11 +39,11 @@ use errors::{NO_LEADER, known, status};
 use futures_util::stream::BoxStream;
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
+use methods::{HEALTH_CHECK, UNKNOWN_METHOD_RIGHT, WATCH, find_method};
 use pb::etcdserverpb as etcd;
 use pieces::{Counting, outgoing};
 use std::convert::Infallible;
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -56,21 +56,8 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
 /// What a request may be longer than a write: a message around it, and ranges of long keys.
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
-/// A gRPC message's frame: a flag and the length.
-const FRAME_HEAD: usize = 5;
 /// What a request or answer costs besides its message.
 const CALL_BYTES: usize = 512;
-
-/// Whose refusals are answers on the stream, as etcd gives them.
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
-/// Whose methods for anybody are about the namespace, too.
-const AUTH: &str = "/etcdserverpb.Auth/";
-const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
-
-/// What even a connection without a place may ask.
-const HEALTH: &str = "/grpc.health.v1.Health/Check";
-
-const PANICKED: &str = "etcdserver: this request failed inside";
 
 /// Every service's code hangs on this: a cheap handle.
 #[derive(Debug, Clone)]
@@ -83,17 +70,14 @@ pub(super) struct Door {
     trail: Option<Arc<Trail>>,
 }
 
-#[derive(Clone)]
 pub(super) struct Etcd {
     door: Door,
     reflection: Option<Reflection>,
-    gateway: gateway::Gateway,
     message_bytes_max: usize,
 }
 
 type Reflecting = BoxCloneSyncService<Request, http::Response<tonic::body::Body>, Infallible>;
 
-#[derive(Clone)]
 struct Reflection {
     v1: Reflecting,
     v1alpha: Reflecting,
@@ -122,7 +106,7 @@ impl Etcd {
     pub(super) fn new(state: Arc<State>) -> Self {
         let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
         let door = Door { service: state.service.clone(), state, url: None, trail: None };
-        Self { door, reflection: reflection(), gateway: gateway::Gateway::new(), message_bytes_max }
+        Self { door, reflection: reflection(), message_bytes_max }
     }
 
     /// Answers a gRPC call, whichever service it is for.
@@ -134,99 +118,63 @@ impl Etcd {
         self.call(request).await
     }
 
-    /// Answers a request for one of the paths of etcd's JSON gateway.
-    pub(super) async fn gateway(&self, request: Request) -> Response {
-        self.gateway.answer(self, request).await
-    }
-
-    /// What a client is told of a call whose code panicked.
-    pub(super) fn grpc_panicked() -> Response {
-        Status::internal(PANICKED).into_http::<tonic::body::Body>().map(Body::new)
-    }
-
-    /// What a client is told that must speak TLS, and does not.
-    pub(super) fn unprotected() -> Response {
-        let status = Status::failed_precondition("etcdserver: this port speaks nothing but TLS: use https://");
-        status.into_http::<tonic::body::Body>().map(Body::new)
-    }
-
-    pub(super) fn unavailable(request: &Request, why: &str) -> Response {
-        let status = Status::unavailable(format!("etcdserver: {why}"));
-        if is_grpc(request.headers()) {
-            status.into_http::<tonic::body::Body>().map(Body::new)
-        } else {
-            gateway::refused(&status)
-        }
-    }
-
-    pub(super) fn gateway_panicked() -> Response {
-        gateway::refused(&Status::internal(PANICKED))
-    }
-
-    /// What answers in the namespace that is asked, and until when, if that has an end; or why nobody may ask. A watch
-    /// tells it on its stream.
-    async fn identify(&self, request: &mut Request) -> Result<(Door, Option<u64>), Status> {
-        let (path, extensions) = (request.uri().path(), request.extensions());
-        if path != HEALTH && extensions.get::<NoPlace>().is_some() {
+    /// Asks the guard about a call, and notes the caller in the request's extensions.
+    async fn identify(&self, request: &mut Request, right: Right) -> Result<Admitted, Status> {
+        let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
+        // Even a connection without a place may ask for health.
+        if path != HEALTH_CHECK && extensions.get::<NoPlace>().is_some() {
             return Err(status(&Failure::not_proposed(Why::Overloaded)));
         }
-        let named = addressed::namespace(request.uri(), request.headers(), extensions, &self.door.state);
+        let named = addressed::namespace(request.uri(), headers, extensions, &self.door.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
-        let admits = method_admits(path);
-        if admits == Admits::Anybody {
-            let service = match named.filter(|_| path.starts_with(AUTH)) {
-                Some(name) => self.door.service.open(&name).await.map_err(|failure| unknown(&name, &failure))?,
-                None => self.door.service.clone(),
-            };
-            return Ok((self.door.of(service, request), None));
-        }
-        let is_watch = path == WATCH;
-        let naming = self.door.state.options.client_naming;
-        let credentials = Credentials::of_grpc(request.headers()).map(|said| said.or_certificate(extensions, naming));
-        let (from, trail) = (client(extensions), extensions.get::<Arc<Trail>>());
-        let identified = match credentials {
-            Ok(credentials) => {
-                credentials.tell(trail);
-                self.door.introduce(named.as_deref(), credentials, from, path, trail).await
+        let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
+        let guard = Guard { protocol: Protocol::Etcd, right, named, headers, extensions, trail };
+        let checked = guard.check(&self.door.state).await;
+        let failure = match checked {
+            Ok(Identified { permission: Ok(()), caller, service, token_ends_ms }) => {
+                request.extensions_mut().insert(Identity(Ok(caller)));
+                return Ok(Admitted { door: self.door.for_request(service, request), token_ends_ms });
             }
-            Err(refusal) => Err(refusal.into()),
+            Ok(Identified { permission: Err(failure), .. }) => failure,
+            Err(Unidentified::Namespace(failure)) => {
+                return Err(missing_namespace(named, &failure).unwrap_or_else(|| status(&failure)));
+            }
+            Err(Unidentified::MalformedCredentials(refusal)) => refusal.into(),
+            Err(Unidentified::Entry(refusal)) => refusal.to_failure(),
         };
-        if let (Some(trail), Err(failure)) = (trail, &identified) {
-            trail.failed(failure);
+        if let Some(trail) = trail {
+            trail.failed(&failure);
         }
-        let (identity, service, ends_ms) = match identified {
-            Ok((Bearer { caller, ends_ms }, service)) => (Identity(Ok(caller)), service, ends_ms),
-            Err(failure) => match named {
-                Some(name) if is_not_found(&failure) => return Err(unknown(&name, &failure)),
-                _ if is_watch => (Identity(Err(failure)), self.door.service.clone(), None),
-                _ => return Err(status(&failure)),
-            },
-        };
-        // However it was named: a namespace's root is none of the cluster's.
-        if service.namespace().is_some() && admits == Admits::Operators {
-            return Err(self.door.of(service, request).failed(&Rejection::PermissionDenied(Need::Operate).into()));
+        if let Some(status) = missing_namespace(named, &failure) {
+            return Err(status);
         }
-        let door = self.door.of(service, request);
-        request.extensions_mut().insert(identity);
-        Ok((door, ends_ms))
+        if path != WATCH {
+            return Err(status(&failure));
+        }
+        // A watch reports the refusal on its stream, as etcd does.
+        request.extensions_mut().insert(Identity(Err(failure)));
+        Ok(Admitted { door: self.door.for_request(self.door.service.clone(), request), token_ends_ms: None })
     }
 
     async fn call(&self, mut request: Request) -> Response {
         let metrics = &self.door.state.grpc;
-        let Some(counted) = measured::begin(metrics, request.uri().path()) else { return self.answer(request).await };
-        let trail = audited::begin(self.door.service(), &mut request);
-        let answer = self.answer(measured::received(request, metrics)).await;
+        let Some(method) = find_method(request.uri().path()) else {
+            return self.answer(request, UNKNOWN_METHOD_RIGHT).await;
+        };
+        let counted = measured::begin(metrics, method);
+        let trail = audited::begin(self.door.service(), method, &mut request);
+        let answer = self.answer(measured::received(request, metrics), method.right).await;
         if let Some(trail) = trail {
             audited::ended(&trail, answer.headers());
         }
         measured::sent(answer, counted)
     }
 
-    async fn answer(&self, mut request: Request) -> Response {
+    async fn answer(&self, mut request: Request, right: Right) -> Response {
         use tonic::codegen::Service as _;
-        let (door, ends_ms) = match self.identify(&mut request).await {
-            Ok(identified) => identified,
-            Err(status) => return status.into_http::<tonic::body::Body>().map(Body::new),
+        let Admitted { door, token_ends_ms } = match self.identify(&mut request, right).await {
+            Ok(admitted) => admitted,
+            Err(status) => return refused(status),
         };
         let path = request.uri().path();
         let (counting, bytes, charged) = (Counting::of(path), self.message_bytes_max, door.service.clone());
@@ -257,10 +205,33 @@ impl Etcd {
         };
         let answered: http::Response<tonic::body::Body> = answered.unwrap_or_else(|never| match never {});
         let answer = outgoing(answered, counting, &charged);
-        let Some(ends_ms) = ends_ms else { return answer };
+        let Some(ends_ms) = token_ends_ms else { return answer };
         let left = Duration::from_millis(ends_ms.saturating_sub(self.door.state.clock.wall_ms()));
         answer.map(|body| until(body, left, Last::Trailers(run_out())))
     }
+}
+
+/// A call that may go on to its method.
+struct Admitted {
+    door: Door,
+    token_ends_ms: Option<u64>,
+}
+
+/// Answers a gRPC call with nothing but a status.
+pub(super) fn refused(status: Status) -> Response {
+    status.into_http::<tonic::body::Body>().map(Body::new)
+}
+
+pub(super) fn panicked() -> Status {
+    Status::internal("etcdserver: this request failed inside")
+}
+
+pub(super) fn tls_required() -> Status {
+    Status::failed_precondition("etcdserver: this port speaks nothing but TLS: use https://")
+}
+
+pub(super) fn unavailable(why: &str) -> Status {
+    Status::unavailable(format!("etcdserver: {why}"))
 }
 
 /// The last word to who has a token that ends while a stream is open.
@@ -309,48 +280,15 @@ impl Identity {
     }
 }
 
-fn is_not_found(failure: &Failure) -> bool {
-    matches!(failure, Failure::Rejected(Rejection::NamespaceNotFound(_)))
-}
-
-/// It may be made in a moment: a client goes on asking.
-fn unknown(name: &str, failure: &Failure) -> Status {
-    if is_not_found(failure) {
-        Status::unavailable(format!("etcdserver: there is no namespace {name}"))
-    } else {
-        status(failure)
-    }
+/// A namespace that does not exist is reported as unavailable. It may be created in a moment, and clients then retry.
+fn missing_namespace(named: Option<&str>, failure: &Failure) -> Option<Status> {
+    let name = named.filter(|_| matches!(failure, Failure::Rejected(Rejection::NamespaceNotFound(_))))?;
+    Some(unavailable(&format!("there is no namespace {name}")))
 }
 
 impl Door {
-    async fn introduce(
-        &self,
-        named: Option<&str>,
-        credentials: Credentials,
-        from: Option<IpAddr>,
-        path: &str,
-        trail: Option<&Arc<Trail>>,
-    ) -> Result<(Bearer, Service), Failure> {
-        let (bearer, service) = self.service.enter(named, credentials.shown(), from).await?;
-        if let Some(trail) = trail {
-            service.audit_caller(trail, &bearer.caller, credentials.shown());
-            if let Some(name) = service.namespace() {
-                trail.within(name);
-            }
-        }
-        service
-            .admit_for_duty(
-                &bearer.caller,
-                method_admits(path),
-                is_on_call_method(path),
-                Duration::from_millis(TIMEOUT_ETCD_MS),
-            )
-            .await?;
-        Ok((bearer, service))
-    }
-
-    /// The same in the namespace of this service, as the request reached it.
-    fn of(&self, service: Service, request: &Request) -> Self {
+    /// A handle for one request in the namespace of `service`.
+    fn for_request(&self, service: Service, request: &Request) -> Self {
         let host = service.namespace().and_then(|_| addressed::host(request.uri(), request.headers()));
         let scheme = if request.extensions().get::<Encrypted>().is_some() { "https" } else { "http" };
         let url = host.map(|host| format!("{scheme}://{host}").into());
@@ -381,13 +319,9 @@ impl Door {
 
     /// For a call with one answer: until when the client waits, and whether it goes on without a leader.
     fn context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
-        if self.needs_leader(request.metadata()) && !self.has_leader() {
-            return Err(known(NO_LEADER));
-        }
         let most = Duration::from_millis(TIMEOUT_MAX_MS);
         let timeout = deadline(request.metadata()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
-        let caller = Identity::of(request).map_err(|failure| self.failed(&failure))?;
-        Ok(Context { trail: request.extensions().get().cloned(), ..Context::new(caller, timeout) })
+        Ok(Context { timeout, ..self.stream_context(request)? })
     }
 
     /// For a stream, each of whose steps has its own time.
@@ -424,7 +358,6 @@ mod tests {
     /// A method without a row in the table of who may call it does not pass, and neither does a row without a method.
     #[test]
     fn every_method_says_who_may_call_it() {
-        use crate::api::access::METHODS;
         use std::collections::BTreeSet;
         let pool = prost_reflect::DescriptorPool::decode(pb::DESCRIPTORS).unwrap();
         let served: BTreeSet<String> = pool
@@ -432,11 +365,8 @@ mod tests {
             .flat_map(|service| service.methods().map(|method| method.full_name().to_owned()).collect::<Vec<_>>())
             .collect();
         let reflects = |name: &String| !name.starts_with("grpc.reflection.");
-        let named: Vec<String> = METHODS
-            .iter()
-            .flat_map(|(service, methods, _)| methods.iter().map(move |method| format!("{service}.{method}")))
-            .filter(reflects)
-            .collect();
+        let full_name = |method: &methods::MethodDef| format!("{}.{}", method.service(), method.name());
+        let named: Vec<String> = methods::METHODS.iter().map(full_name).filter(reflects).collect();
         let rows: BTreeSet<String> = named.iter().cloned().collect();
         assert_eq!(rows, served);
         assert_eq!(rows.len(), named.len(), "a method with two rows");

@@ -4,9 +4,9 @@
 //! client yet counts in the member's budget.
 
 use super::errors::status;
+use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
-use super::{FRAME_HEAD, SNAPSHOT, WATCH};
 use crate::service::{Admission, Service};
 use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
@@ -23,6 +23,8 @@ use std::task::{Context, Poll, ready};
 use std::vec;
 use tonic::Status;
 
+/// The length of a gRPC message's frame header: a flag and the message's length.
+pub(super) const FRAME_HEAD: usize = 5;
 /// A piece is about so long. Shorter messages are made at once.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Longer values are not copied.

@@ -17,7 +17,7 @@ use super::pb::etcdserverpb::watch_request::RequestUnion;
 use super::pb::etcdserverpb::watch_server::Watch;
 use super::pb::mvccpb;
 use super::{Answers, Door, Identity};
-use crate::api::access::client;
+use crate::api::credentials::client;
 use crate::model::limits::TIMEOUT_ETCD_MS;
 use crate::model::limits::WATCHES_PER_STREAM_MAX;
 use crate::model::{Caller, EventKind, Failure, Rejection, Revision};

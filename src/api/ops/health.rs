@@ -20,7 +20,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const PLAIN: &str = "text/plain; charset=utf-8";
 
 /// The process answers: that is all liveness means. Waiting for a quorum here would have it restarted.
-pub(crate) fn livez(call: &mut Call) -> Outcome {
+pub(crate) async fn livez(call: &mut Call) -> Outcome {
     let query = call.query_repeating(&PROBE, REPEATABLE)?;
     let alive = [Check { name: "ping", result: Ok(()), vital: true }];
     answer(call, &query, "livez", &alive)
@@ -62,9 +62,8 @@ fn answer(call: &mut Call, query: &Query, what: &str, checks: &[Check]) -> Outco
     let Some(check) = checks.iter().find(|check| is_called(check, name)) else {
         return Err(Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}")).hint(there_are(checks)));
     };
-    let (line, failed) = told(check);
-    let status = if failed { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
-    Ok(text(status, PLAIN, if check.result.is_ok() { "ok\n".to_owned() } else { line }))
+    let status = if is_failing(check) { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+    Ok(text(status, PLAIN, if check.result.is_ok() { "ok\n".to_owned() } else { format_line(check) }))
 }
 
 fn there_are(checks: &[Check]) -> String {
@@ -72,12 +71,16 @@ fn there_are(checks: &[Check]) -> String {
     format!("there are the checks {}", names.join(", "))
 }
 
-/// Its line, and whether it fails the whole. What a member can serve without is a warning.
-fn told(check: &Check) -> (String, bool) {
+/// A check that the member can serve without only warns.
+fn is_failing(check: &Check) -> bool {
+    check.vital && check.result.is_err()
+}
+
+fn format_line(check: &Check) -> String {
     match &check.result {
-        Ok(()) => (format!("[+]{} ok\n", check.name), false),
-        Err(why) if !check.vital => (format!("[!]{} warning: {why}\n", check.name), false),
-        Err(why) => (format!("[-]{} failed: {why}\n", check.name), true),
+        Ok(()) => format!("[+]{} ok\n", check.name),
+        Err(why) if !check.vital => format!("[!]{} warning: {why}\n", check.name),
+        Err(why) => format!("[-]{} failed: {why}\n", check.name),
     }
 }
 
@@ -96,9 +99,8 @@ fn probe(query: &Query, what: &str, checks: &[Check]) -> Result<(StatusCode, Str
             page.push_str(&format!("[+]{} excluded: ok\n", check.name));
             continue;
         }
-        let (line, fails) = told(check);
-        page.push_str(&line);
-        failed |= fails;
+        page.push_str(&format_line(check));
+        failed |= is_failing(check);
     }
     Ok(if failed {
         (StatusCode::SERVICE_UNAVAILABLE, warnings + &page + what + " check failed\n")

@@ -14,7 +14,7 @@ const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const TYPES: [&str; 2] = ["text/plain", "application/openmetrics-text"];
 
-pub(crate) fn metrics(call: &mut Call) -> Outcome {
+pub(crate) async fn metrics(call: &mut Call) -> Outcome {
     // Scrapers may be configured with parameters of their own, so none are refused here.
     let mut page = String::with_capacity(64 << 10);
     let written = if call.service.namespace().is_some() {

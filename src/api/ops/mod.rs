@@ -28,7 +28,7 @@ fn text(status: StatusCode, content_type: &'static str, text: impl Into<bytes::B
     Reply { header: None, response }
 }
 
-pub(crate) fn version(call: &mut Call) -> Outcome {
+pub(crate) async fn version(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     let mut json = Writer::with_capacity(128);
     json.open();
@@ -41,7 +41,7 @@ pub(crate) fn version(call: &mut Call) -> Outcome {
 }
 
 /// Twenty lines for somebody who has just found this port.
-pub(crate) fn root(call: &mut Call) -> Outcome {
+pub(crate) async fn root(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     let status = call.state.service.status();
     let named = call.parts.uri.authority().map(|authority| authority.as_str().to_owned());

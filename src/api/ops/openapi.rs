@@ -8,12 +8,12 @@ const YAML: &str = include_str!("../../../openapi.yaml");
 /// Made of it by `build.rs`.
 const JSON: &str = include_str!(concat!(env!("OUT_DIR"), "/openapi.json"));
 
-pub(crate) fn yaml(call: &mut Call) -> Outcome {
+pub(crate) async fn yaml(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     Ok(text(hyper::StatusCode::OK, "application/yaml", YAML))
 }
 
-pub(crate) fn json(call: &mut Call) -> Outcome {
+pub(crate) async fn json(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     Ok(text(hyper::StatusCode::OK, "application/json", JSON))
 }

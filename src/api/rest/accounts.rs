@@ -1,12 +1,11 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
-use super::auth::PLAIN;
 use super::fields::{Fields, parse_body};
-use super::keys::named;
 use super::query::Names;
 use super::{idempotency, rules};
-use crate::api::access::{Credentials, Reach, client};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply, WRITE};
+use crate::api::call::{ALWAYS, Call, IN_NAMESPACE, NAMESPACE, Outcome, Reply, WRITE};
+use crate::api::credentials::{Credentials, client};
+use crate::api::guard::Reach;
 use crate::api::json::{Value, Writer};
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -34,7 +33,7 @@ const HOLDINGS_SHOWN_MAX: usize = 1_000;
 
 /// The context of a request that changes something and says all by its path.
 pub(super) fn bare(call: &mut Call) -> Result<Context, Problem> {
-    let names = if call.operation.reach() == Reach::Namespace { &CHANGE_IN_NAMESPACE } else { &CHANGE };
+    let names = if call.operation.reach == Reach::Namespace { &CHANGE_IN_NAMESPACE } else { &CHANGE };
     let query = call.query(names)?;
     idempotency::refuse(call)?;
     call.context(&query)
@@ -160,7 +159,7 @@ fn write_holdings(json: &mut Writer, Holdings { tokens, leases, claims }: &Holdi
 }
 
 pub(crate) async fn users(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.user_infos(&call.context(&query)?).await?;
     let service = call.service.clone();
@@ -170,7 +169,7 @@ pub(crate) async fn users(call: &mut Call) -> Outcome {
 pub(crate) async fn user(call: &mut Call) -> Outcome {
     let query = call.query(&USER_GET)?;
     call.accepts(&["application/json"])?;
-    let (service, context, name) = (call.service.clone(), call.context(&query)?, named(call, "name", "user")?);
+    let (service, context, name) = (call.service.clone(), call.context(&query)?, call.require_name("name", "user")?);
     let Answer { header, body: user, .. } = service.user_info(&context, &name).await?;
     let holdings = if query.flag("details")? { Some(service.list_holdings(&context, &name).await?) } else { None };
     let write_details = |json: &mut Writer| {
@@ -195,7 +194,7 @@ pub(crate) async fn add_user(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "user")?;
+    let name = call.require_name("name", "user")?;
     let (context, body) = change(call).await?;
     call.service.confirm(&context).await?;
     let (as_root, is_own) =
@@ -212,7 +211,7 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
     }
     let answer = match password {
         Some(new) if is_own && roles.is_none() && (current.is_some() || as_root.is_err()) => {
-            let current = match (current, Credentials::of(&call.parts.headers)) {
+            let current = match (current, Credentials::from_rest(&call.parts.headers)) {
                 (Some(current), _) => current.into_owned(),
                 (None, Ok(Credentials::Password { password, .. })) => password,
                 (None, _) => return Err(missing("current_password").hint("send it too, or use `tenure passwd`")),
@@ -229,7 +228,7 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "user")?;
+    let name = call.require_name("name", "user")?;
     let query = call.query(&USER_DELETE)?;
     idempotency::refuse(call)?;
     let answer = call.service.remove_user(&call.context(&query)?, &name, query.flag("all")?).await?;
@@ -267,7 +266,7 @@ fn write_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool
 }
 
 pub(crate) async fn roles(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.role_infos(&call.context(&query)?).await?;
     let service = call.service.clone();
@@ -275,9 +274,9 @@ pub(crate) async fn roles(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn role(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let (context, name) = (call.context(&query)?, named(call, "name", "role")?);
+    let (context, name) = (call.context(&query)?, call.require_name("name", "role")?);
     let answer = call.service.role_info(&context, &name).await?;
     let service = call.service.clone();
     one(call, StatusCode::OK, answer.header, |json| write_any_role(json, &service, &answer.body))
@@ -295,7 +294,7 @@ pub(crate) async fn add_role(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn put_role(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "role")?;
+    let name = call.require_name("name", "role")?;
     let (context, body) = change(call).await?;
     let mut fields = members(&body)?;
     let permissions = rules::read("rules", fields.list("rules")?)?;
@@ -307,7 +306,7 @@ pub(crate) async fn put_role(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "role")?;
+    let name = call.require_name("name", "role")?;
     let (context, body) = change(call).await?;
     let mut fields = members(&body)?;
     let edit = RoleEdit {
@@ -324,7 +323,7 @@ pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn delete_role(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "role")?;
+    let name = call.require_name("name", "role")?;
     let context = bare(call)?;
     let answer = call.service.role_delete(&context, name).await?;
     deleted(call, answer.header)
@@ -345,7 +344,7 @@ fn write_token(json: &mut Writer, token: &KeyInfo, secret: Option<&str>) {
 }
 
 pub(crate) async fn tokens(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.keys(&call.context(&query)?).await?;
     list(call, "tokens", &answer, |json, token| write_token(json, token, None))
@@ -374,7 +373,7 @@ pub(crate) async fn add_token(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn delete_token(call: &mut Call) -> Outcome {
-    let text = named(call, "id", "token")?;
+    let text = call.require_name("id", "token")?;
     let id = u64::from_str_radix(&text, 16).ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let context = bare(call)?;
     let id = id.ok_or_else(|| Problem::new(Code::TokenNotFound, format!("there is no token {text:?}")))?;

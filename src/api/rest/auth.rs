@@ -4,8 +4,8 @@ use super::fields::Fields;
 use super::query::Names;
 use super::ttl::expires_at;
 use super::{accounts, rules};
-use crate::api::access::{Credentials, SESSION_COOKIE, client};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply};
+use crate::api::call::{ALWAYS, Call, IN_NAMESPACE, NAMESPACE, Outcome, Reply};
+use crate::api::credentials::{Credentials, SESSION_COOKIE, client};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::model::auth::ON_CALL;
@@ -22,13 +22,12 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, SET_COOKIE};
 use std::time::Duration;
 
-pub(super) const PLAIN: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 const WHOAMI: Names = Names { allowed: &[NAMESPACE, ALWAYS, &["cookie"]] };
 /// A day's work.
 const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let answer = call.service.auth_status(&call.context(&query)?).await?;
     state(call, Some(answer.header), answer.body.enabled)
@@ -59,8 +58,8 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
 }
 
 /// For who has no token yet.
-pub(crate) fn ways(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
+pub(crate) async fn ways(call: &mut Call) -> Outcome {
+    call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let mut json = Writer::with_capacity(160);
     json.open();
@@ -117,10 +116,10 @@ pub(super) fn set_cookie(reply: &mut Reply, token: &str, seconds: u64) {
 }
 
 pub(crate) async fn logout(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     super::idempotency::refuse(call)?;
     let context = call.context(&query)?;
-    let shown = Credentials::of(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
     let (ended, header) = match &shown {
         // A signed token ends by itself.
         Credentials::Token(token) | Credentials::Cookie(token) if jwt::is_signed(token) => (false, None),
@@ -148,7 +147,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     let context = call.context(&query)?;
     let name = call.caller.name().map(str::to_owned);
     let home = call.service.find_home(&call.caller);
-    let shown = Credentials::of(&call.parts.headers).map_err(crate::model::Rejection::from)?;
+    let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
     let via = match shown {
         _ if name.is_none() => None,
         Credentials::Token(_) => Some("token"),
@@ -179,7 +178,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     }
     json.close();
     let mut reply = call.json(StatusCode::OK, header, json)?;
-    if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::of(&call.parts.headers)) {
+    if let (true, Ok(Credentials::Token(token))) = (is_for_browser, Credentials::from_rest(&call.parts.headers)) {
         set_cookie(&mut reply, &token, LOGIN_TTL.as_secs());
     }
     Ok(reply)

@@ -106,7 +106,11 @@ pub(crate) async fn diff(call: &mut Call) -> Outcome {
     let limit = query.count("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
     let filter = filter(&query, &["key", "prefix", "start", "end", "from", "to"]);
     let (from, to, resume) = match query.text("cursor")? {
-        Some(text) => resumed(&Cursor::decode(text, filter)?)?,
+        Some(text) => {
+            let Cursor { revision: to, resume, .. } = Cursor::decode(text, filter)?;
+            let (from, _) = resume.split_first_chunk().ok_or_else(cut_short)?;
+            (Revision::from_be_bytes(*from), to, Some(resume.slice(size_of::<Revision>()..)))
+        }
         None => {
             let from = query.point("from")?;
             let from = from.ok_or_else(|| Problem::parameter("from", "`from` is missing: a revision or a time"))?;
@@ -131,12 +135,6 @@ pub(crate) async fn diff(call: &mut Call) -> Outcome {
     }
     json.close();
     call.json(StatusCode::OK, Some(answer.header), json)
-}
-
-/// Its revisions and where it goes on.
-fn resumed(cursor: &Cursor) -> Result<(Revision, Revision, Option<Bytes>), Problem> {
-    let (from, _) = cursor.resume.split_first_chunk().ok_or_else(cut_short)?;
-    Ok((Revision::from_be_bytes(*from), cursor.revision, Some(cursor.resume.slice(size_of::<Revision>()..))))
 }
 
 pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values: Values) {

@@ -29,7 +29,7 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 const LAG_ENTRIES: u64 = 1000;
 
 fn named(call: &Call) -> Result<String, Problem> {
-    super::keys::named(call, "id", "member")
+    call.require_name("id", "member")
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
@@ -122,12 +122,12 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
 pub(crate) async fn promote(call: &mut Call) -> Outcome {
     let query = call.query(&PROMOTE)?;
     super::idempotency::refuse(call)?;
-    super::fence::refuse(call)?;
+    call.read_fences()?;
     let (context, name) = (call.context(&query)?, named(call)?);
     call.body_is(&["application/json"])?;
     let body = receive::whole(call).await?;
     let mut scalars = Scalars::new(&query, &body)?;
-    let (wait, max_lag) = patience(&mut scalars)?;
+    let (wait, max_lag) = (read_wait(&mut scalars)?, read_max_lag(&mut scalars)?);
     scalars.finish()?;
     let answer = call.service.promote_member(&context, &name, wait, max_lag).await?;
     answered(call, answer)
@@ -149,7 +149,7 @@ pub(crate) async fn replace(call: &mut Call) -> Outcome {
     let body = receive::whole(call).await?;
     let mut scalars = Scalars::new(&query, &body)?;
     let new = new_member(call, &mut scalars, Some(&name))?;
-    let (wait, max_lag) = patience(&mut scalars)?;
+    let (wait, max_lag) = (read_wait(&mut scalars)?, read_max_lag(&mut scalars)?);
     let only_prepares = scalars.flag("prepare")?;
     scalars.finish()?;
     if !only_prepares {
@@ -247,13 +247,16 @@ fn url(scalars: &mut Scalars<'_, '_>, name: &'static str) -> Result<Option<Strin
     Ok(Some(text))
 }
 
-fn patience(scalars: &mut Scalars<'_, '_>) -> Result<(Duration, u64), Problem> {
+fn read_wait(scalars: &mut Scalars<'_, '_>) -> Result<Duration, Problem> {
     let wait = scalars.duration("wait")?.unwrap_or(WAIT);
     if wait > WAIT_MAX {
         return Err(Problem::parameter("wait", format!("`wait` is at most {}s", WAIT_MAX.as_secs())));
     }
-    let max_lag = scalars.revision("max_lag")?.map_or(LAG_ENTRIES, |lag| u64::try_from(lag).unwrap_or(0));
-    Ok((wait, max_lag))
+    Ok(wait)
+}
+
+fn read_max_lag(scalars: &mut Scalars<'_, '_>) -> Result<u64, Problem> {
+    Ok(scalars.revision("max_lag")?.map_or(LAG_ENTRIES, |lag| u64::try_from(lag).unwrap_or(0)))
 }
 
 fn list(json: &mut Writer, members: &[ClusterMember]) {

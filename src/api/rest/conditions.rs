@@ -69,8 +69,13 @@ impl Conditions {
     pub(crate) fn of_write(call: &Call, cas: Option<Revision>, key: &Bytes) -> Result<Self, Problem> {
         let mut conditions = Self::default();
         if let Some(text) = call.header_list(&IF_MATCH)? {
-            let text = &*text;
-            conditions.push(key, one(&IF_MATCH, text)?.map(|revision| (CompareOp::Equal, revision)), "If-Match", text);
+            let asked = format!("If-Match: {text}");
+            match one(&IF_MATCH, &text)? {
+                None => conditions.compare(key, CompareOp::Greater, CompareTarget::Version(0), asked),
+                Some(revision) => {
+                    conditions.compare(key, CompareOp::Equal, CompareTarget::ModRevision(revision), asked)
+                }
+            }
         }
         if let Some(text) = call.header_list(&IF_NONE_MATCH)? {
             let wanted = one(&IF_NONE_MATCH, &text)?;
@@ -91,14 +96,6 @@ impl Conditions {
             }
         }
         Ok(conditions)
-    }
-
-    fn push(&mut self, key: &Bytes, wanted: Option<(CompareOp, Revision)>, name: &str, text: &str) {
-        let asked = format!("{name}: {text}");
-        match wanted {
-            None => self.compare(key, CompareOp::Greater, CompareTarget::Version(0), asked),
-            Some((op, revision)) => self.compare(key, op, CompareTarget::ModRevision(revision), asked),
-        }
     }
 
     fn missing(&mut self, key: &Bytes, asked: String) {
@@ -164,7 +161,12 @@ mod tests {
     #[test]
     fn the_reason_names_what_was_asked_and_what_is() {
         let mut conditions = Conditions::default();
-        conditions.push(&"a".into(), Some((CompareOp::Equal, 12)), "If-Match", "\"12\"");
+        conditions.compare(
+            &"a".into(),
+            CompareOp::Equal,
+            CompareTarget::ModRevision(12),
+            "If-Match: \"12\"".to_owned(),
+        );
         conditions.missing(&"a".into(), "cas=0".into());
         assert_eq!(conditions.why_not(b"a", None, &[0]), "a does not exist, asked was If-Match: \"12\"");
         assert_eq!(conditions.compares[1].target, CompareTarget::Version(0));

@@ -1,55 +1,27 @@
 //! `Tenure-Fence: name=token`: the claims that a write demands, to be checked where it is applied.
 
 use super::query::percent_decode;
-use crate::api::call::Call;
 use crate::api::problem::Problem;
-use crate::api::routes::Operation;
 use crate::model::limits::{FENCES_MAX, NAME_BYTES_MAX, REVISION_MAX};
 use crate::model::{ClaimKind, ClaimName, Fence, Revision};
+use hyper::header::HeaderMap;
 
 pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 
-/// True of a change that is no write to the store, so that no claim is looked at where it takes effect.
-fn is_elsewhere(operation: Operation) -> bool {
-    use Operation::*;
-    operation.changes_accounts()
-        || matches!(
-            operation,
-            LeaseKeepalive
-                | LeaseHold
-                | MemberAdd
-                | MemberPatch
-                | MemberRemove
-                | MemberPromote
-                | MemberReplace
-                | LeaderMove
-                | NamespaceAdd
-                | NamespacePatch
-                | NamespaceDelete
-                | Restore
-        )
-}
-
-/// The fences of a request. One that would be ignored is refused.
-pub(crate) fn of(call: &Call) -> Result<Vec<Fence>, Problem> {
-    let values = call.parts.headers.get_all(TENURE_FENCE);
+/// Reads a request's fences. A fence that would be ignored is refused.
+pub(crate) fn from_headers(headers: &HeaderMap, can_be_fenced: bool) -> Result<Vec<Fence>, Problem> {
     let mut fences = Vec::new();
-    for value in values {
+    for value in headers.get_all(TENURE_FENCE) {
         let text = value.to_str().map_err(|_| malformed("it is not visible ASCII"))?;
         fences.extend(text.split(',').map(|part| parse(part.trim())).collect::<Result<Vec<_>, _>>()?);
     }
-    if !fences.is_empty() && (is_elsewhere(call.operation) || !call.operation.mutates()) {
+    if !fences.is_empty() && !can_be_fenced {
         return Err(Problem::parameter(TENURE_FENCE, "only a write to the store can be fenced"));
     }
     if fences.len() > FENCES_MAX {
         return Err(Problem::parameter(TENURE_FENCE, format!("at most {FENCES_MAX} fences guard one write")));
     }
     Ok(fences)
-}
-
-/// For an operation that makes no use of fences.
-pub(crate) fn refuse(call: &Call) -> Result<(), Problem> {
-    of(call).map(|_| ())
 }
 
 fn malformed(why: &str) -> Problem {

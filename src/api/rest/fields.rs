@@ -155,17 +155,24 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// `value`, `value_base64` or `value_json`, and whether it was the last.
-    pub(crate) fn value(&mut self) -> Result<Option<(Bytes, bool)>, Problem> {
+    /// Reads `value`, `value_base64` or `value_json`.
+    pub(crate) fn value(&mut self) -> Result<Option<GivenValue>, Problem> {
         let json = self.take("value_json");
         match (self.bytes("value", "value_base64")?, json) {
             (Some(_), Some(_)) => Err(self.wrong("value_json", "possible together with another form of the value")),
-            (Some(value), None) => Ok(Some((value, false))),
+            (Some(value), None) => Ok(Some(GivenValue { value, is_json: false })),
             // Exactly as written: nothing is rounded, sorted or escaped differently.
-            (None, Some(node)) => Ok(Some((Bytes::copy_from_slice(node.raw), true))),
+            (None, Some(node)) => Ok(Some(GivenValue { value: Bytes::copy_from_slice(node.raw), is_json: true })),
             (None, None) => Ok(None),
         }
     }
+}
+
+#[derive(Debug)]
+pub(crate) struct GivenValue {
+    pub(crate) value: Bytes,
+    /// It was given as `value_json`.
+    pub(crate) is_json: bool,
 }
 
 /// Scalars of a POST action: by query or as members of the JSON body. Given twice, they must agree.
@@ -280,12 +287,13 @@ mod tests {
 
     #[test]
     fn values_come_in_one_of_three_forms() {
-        assert_eq!(fields(r#"{"value":"\u00e4"}"#).value().unwrap(), Some((Bytes::from("ä"), false)));
-        assert_eq!(fields(r#"{"value_base64":"/wA="}"#).value().unwrap(), Some((Bytes::from_static(b"\xff\0"), false)));
-        assert_eq!(fields(r#"{"value_base64":"/wA"}"#).value().unwrap(), Some((Bytes::from_static(b"\xff\0"), false)));
+        let read = |body| fields(body).value().unwrap().map(|given| (given.value, given.is_json));
+        assert_eq!(read(r#"{"value":"\u00e4"}"#), Some((Bytes::from("ä"), false)));
+        assert_eq!(read(r#"{"value_base64":"/wA="}"#), Some((Bytes::from_static(b"\xff\0"), false)));
+        assert_eq!(read(r#"{"value_base64":"/wA"}"#), Some((Bytes::from_static(b"\xff\0"), false)));
         let json = r#"{"value_json":{"b": 1.0, "a":12345678901234567890}}"#;
-        assert_eq!(fields(json).value().unwrap(), Some((Bytes::from(r#"{"b": 1.0, "a":12345678901234567890}"#), true)));
-        assert_eq!(fields("{}").value().unwrap(), None);
+        assert_eq!(read(json), Some((Bytes::from(r#"{"b": 1.0, "a":12345678901234567890}"#), true)));
+        assert_eq!(read("{}"), None);
         for both in
             [r#"{"value":"a","value_base64":"YQ=="}"#, r#"{"value":"a","value_json":1}"#, r#"{"value_base64":"?"}"#]
         {

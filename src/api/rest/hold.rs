@@ -7,8 +7,9 @@
 use super::fields::Scalars;
 use super::leases::id_in_path;
 use super::query::Names;
+use super::streaming::{NDJSON, reply_with_stream};
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -19,14 +20,11 @@ use crate::net::Vanishing;
 use crate::service::{Context, Service};
 use bytes::Bytes;
 use futures_util::stream::unfold;
-use hyper::Response;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 const HOLD: Names = Names { allowed: &[&["revoke_on_disconnect", "every"], NAMESPACE, ALWAYS] };
-const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Between two lines at most, so that either end notices when the other is gone.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -81,13 +79,9 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         let line = held.next().await?;
         Some((Ok::<_, io::Error>(line), held))
     });
-    let mut response = Response::new(Body::stream(lines).admitted(Some(admission)));
-    response.extensions_mut().insert(Vanishing(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    Ok(Reply { header: Some(answer.header), response })
+    let mut reply = reply_with_stream(answer.header, Body::stream(lines).admitted(Some(admission)), NDJSON);
+    reply.response.extensions_mut().insert(Vanishing(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
+    Ok(reply)
 }
 
 struct Held {

@@ -1,15 +1,14 @@
 //! `POST /v1/import`: NDJSON entries, read line by line and written in transactions of many.
 
-use super::fields::{Fields, parse_body};
+use super::fields::{Fields, GivenValue, parse_body};
 use super::idempotency;
 use super::keys::checked;
 use super::kv::foreign;
 use super::query::Names;
 use super::ttl::{lease_id, ttl_ms};
 use super::txn::stored_type;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE, admit};
 use crate::api::json::Writer;
-use crate::api::limits::admit;
 use crate::api::problem::Problem;
 use crate::api::receive::{Reader, too_large};
 use crate::api::status::{Applied, Code};
@@ -257,7 +256,7 @@ fn entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
     };
     let key = fields.require_key()?;
     let key = if prefix.is_empty() { key } else { checked([&prefix[..], &key[..]].concat().into())? };
-    let (value, is_json) = fields.value()?.ok_or_else(|| Problem::body("the entry has no value"))?;
+    let GivenValue { value, is_json } = fields.value()?.ok_or_else(|| Problem::body("the entry has no value"))?;
     let content_type = stored_type(&mut fields, is_json)?;
     for assigned in ["create_revision", "mod_revision", "version"] {
         fields.int(assigned)?;

@@ -1,7 +1,6 @@
 //! Keys from paths: bytes, whatever they are, exactly as the raw URI holds them.
 
 use super::query::{Query, percent_decode};
-use crate::api::call::Call;
 use crate::api::problem::Problem;
 use crate::model::Rejection;
 use crate::model::limits::KEY_BYTES_MAX;
@@ -38,23 +37,16 @@ fn is_base64(query: &Query, parameter: &str) -> Result<bool, Problem> {
     Ok(query.choice(parameter, &[("percent", false), ("base64url", true)])?.unwrap_or(false))
 }
 
-/// The name in a path: what stands between the route's fixed part and the next slash.
-pub(crate) fn decode_name(call: &Call, parameter: &str) -> Result<String, Problem> {
-    let bytes = percent_decode(call.raw_key().split('/').next().unwrap_or_default());
-    let (bytes, encoding) = if is_base64(&Query::parse_one(call.parts.uri.query(), "name_encoding")?, "name_encoding")?
-    {
+/// Decodes a name from one segment of a path, as `name_encoding` in the raw query says.
+pub(crate) fn decode_name(segment: &str, raw_query: Option<&str>, parameter: &str) -> Result<String, Problem> {
+    let bytes = percent_decode(segment);
+    let (bytes, encoding) = if is_base64(&Query::parse_one(raw_query, "name_encoding")?, "name_encoding")? {
         (bytes.and_then(|bytes| BASE64URL.decode(bytes).ok()), "base64url")
     } else {
         (bytes, "percent")
     };
     let name = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     name.ok_or_else(|| Problem::parameter(parameter, format!("the name is not {encoding}-encoded UTF-8")))
-}
-
-/// Like `decode_name`, but refuses an empty name.
-pub(super) fn named(call: &Call, parameter: &str, what: &str) -> Result<String, Problem> {
-    let named = Some(decode_name(call, parameter)?).filter(|name| !name.is_empty());
-    named.ok_or_else(|| Problem::parameter(parameter, format!("the path names no {what}")))
 }
 
 pub(crate) fn checked(key: Bytes) -> Result<Bytes, Problem> {

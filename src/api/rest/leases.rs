@@ -5,7 +5,7 @@ use super::list::link_next;
 use super::query::Names;
 use super::ttl::{lease_id, ttl_ms};
 use super::{dto, idempotency};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, read_options};
+use crate::api::call::{ALWAYS, Call, IN_NAMESPACE, NAMESPACE, Outcome, READ, WRITE, read_options};
 use crate::api::json::{Value, Writer};
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -21,7 +21,6 @@ const GRANT: Names = Names { allowed: &[&["ttl", "name", "id"], WRITE, NAMESPACE
 const LIST: Names = Names { allowed: &[&["prefix", "limit", "cursor"], READ, NAMESPACE, ALWAYS] };
 const GET: Names = Names { allowed: &[&["keys"], READ, NAMESPACE, ALWAYS] };
 const REVOKE: Names = Names { allowed: &[WRITE, NAMESPACE, ALWAYS] };
-const PLAIN: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 
 /// The id in the path: what stands between the route's fixed part and the next slash.
 pub(super) fn id_in_path(call: &Call) -> Result<LeaseId, Problem> {
@@ -137,7 +136,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
 }
 
 pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
-    let query = call.query(&PLAIN)?;
+    let query = call.query(&IN_NAMESPACE)?;
     let id = id_in_path(call)?;
     let context = call.context(&query)?;
     let answer = call.service.lease_keep_alive(&context, id).await?;

@@ -5,6 +5,7 @@ use super::dto::{self, Values};
 use super::idempotency;
 use super::kv::foreign;
 use super::query::{Names, Query};
+use super::streaming::{NDJSON, reply_with_stream};
 use super::trial::write_keys;
 use crate::api::body::Body;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, read_options};
@@ -19,14 +20,12 @@ use crate::model::{
 use crate::service::{Admission, Context, KeyChange, Point, ReadOptions, Service, Tried, TriedKey};
 use bytes::Bytes;
 use futures_util::Stream;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, LINK};
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
+use hyper::header::{HeaderName, HeaderValue, LINK};
 use std::io;
 use std::sync::Arc;
 
 const TENURE_COUNT: HeaderName = HeaderName::from_static("tenure-count");
-pub(super) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
-pub(super) const NDJSON: &str = "application/x-ndjson";
 /// Entries per page of a stream: enough to be cheap, few enough to be answered soon.
 const STREAM_PAGE: u64 = 1000;
 /// What a stream of several pages may hold at least, however small the first of them is.
@@ -280,13 +279,9 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
         request_id: call.request_id.clone(),
         admission,
     };
-    let mut response = Response::new(Body::stream(pages.into_stream()));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(NDJSON));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    headers.extend(count.map(|count| (TENURE_COUNT, HeaderValue::from(count))));
-    Ok(Answered { header: Some(header), response })
+    let mut reply = reply_with_stream(header, Body::stream(pages.into_stream()), NDJSON);
+    reply.response.headers_mut().extend(count.map(|count| (TENURE_COUNT, HeaderValue::from(count))));
+    Ok(reply)
 }
 
 fn lines(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {

@@ -4,7 +4,7 @@ use super::cluster::CLUSTER_NAME;
 use super::fields::Scalars;
 use super::query::{Names, choose};
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, Reply};
+use crate::api::call::{ALWAYS, Call, IN_NAMESPACE, NAMESPACE, Outcome, Reply};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive::Reader;
@@ -24,7 +24,6 @@ use std::time::Duration;
 const PLAIN: Names = Names { allowed: &[ALWAYS] };
 const COMPACT: Names = Names { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
 const RESTORE: Names = Names { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases"], ALWAYS] };
-const IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 const HASH: Names = Names { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: Names = Names { allowed: &[&["level", "for"], ALWAYS] };
 const LEVELS: [(&str, &str); 5] =
@@ -148,7 +147,7 @@ pub(crate) async fn hash(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, Some(header), json)
 }
 
-pub(crate) fn config(call: &mut Call) -> Outcome {
+pub(crate) async fn config(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
     let mut json = Writer::default();

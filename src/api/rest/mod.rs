@@ -28,6 +28,7 @@ pub(crate) mod query;
 pub(crate) mod ratelimits;
 pub(crate) mod revert;
 mod rules;
+mod streaming;
 pub(crate) mod top;
 pub(crate) mod trial;
 pub(crate) mod ttl;

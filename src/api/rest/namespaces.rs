@@ -2,7 +2,6 @@
 
 use super::accounts::{change, deleted, list, located, maybe_text, members, missing, one, strings, texts};
 use super::fields::Fields;
-use super::keys::named;
 use super::query::Names;
 use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, read_options};
 use crate::api::json::Writer;
@@ -43,7 +42,8 @@ impl Wanted {
         Ok(Self { bytes, keys, leases, history_ms, requests, watches, hosts })
     }
 
-    fn of(self, (now, hosts): NamespaceSettings) -> NamespaceSettings {
+    fn apply_to(self, settings: NamespaceSettings) -> NamespaceSettings {
+        let (now, hosts) = settings;
         let limits = NamespaceLimits {
             bytes: self.bytes.unwrap_or(now.bytes),
             keys: self.keys.unwrap_or(now.keys),
@@ -114,7 +114,7 @@ pub(crate) async fn get_all(call: &mut Call) -> Outcome {
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     let query = call.query(&READS)?;
     call.accepts(&["application/json"])?;
-    let name = named(call, "name", "namespace")?;
+    let name = call.require_name("name", "namespace")?;
     let answer = call.service.namespace_info(&call.context(&query)?, read_options(&query)?, &name).await?;
     one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
 }
@@ -125,23 +125,23 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let name = fields.text("name")?.ok_or_else(|| missing("name"))?.into_owned();
     let wanted = Wanted::read(&mut fields)?;
     fields.finish()?;
-    let answer = call.service.namespace_create(&context, &name, |now| wanted.of(now)).await?;
+    let answer = call.service.namespace_create(&context, &name, |now| wanted.apply_to(now)).await?;
     let reply = one(call, StatusCode::CREATED, answer.header, |json| write(json, &answer.body))?;
     Ok(located(reply, "namespaces", &name))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "namespace")?;
+    let name = call.require_name("name", "namespace")?;
     let (context, body) = change(call).await?;
     let mut fields = members(&body)?;
     let wanted = Wanted::read(&mut fields)?;
     fields.finish()?;
-    let answer = call.service.namespace_set(&context, &name, |now| wanted.of(now)).await?;
+    let answer = call.service.namespace_set(&context, &name, |now| wanted.apply_to(now)).await?;
     one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
-    let name = named(call, "name", "namespace")?;
+    let name = call.require_name("name", "namespace")?;
     let query = call.query(&DELETE)?;
     super::idempotency::refuse(call)?;
     let context = call.context(&query)?;

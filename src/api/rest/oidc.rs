@@ -3,8 +3,8 @@
 //! Invariant: a token is handed out only if it counts in the namespace that the request names.
 
 use super::accounts::members;
-use super::auth::{PLAIN, set_cookie};
-use crate::api::call::{Call, Outcome};
+use super::auth::set_cookie;
+use crate::api::call::{Call, IN_NAMESPACE, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -20,7 +20,7 @@ use hyper::StatusCode;
 const INTERVAL_S: u64 = 5;
 
 pub(crate) async fn post(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
+    call.query(&IN_NAMESPACE)?;
     call.body_is(&["application/json"])?;
     let body = receive::whole(call).await?;
     let mut fields = members(&body)?;

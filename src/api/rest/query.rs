@@ -1,7 +1,6 @@
 //! Query strings, strictly: every operation declares its names; an unknown one is refused with a
 //! suggestion, a repeated one too, and a value that does not fit names its parameter.
 
-use crate::api::call::NAMESPACE;
 use crate::api::problem::Problem;
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
@@ -184,7 +183,7 @@ pub(crate) fn choose<T: Copy>(name: &str, text: &str, choices: &[(&str, T)]) -> 
 
 /// The refusal of an unknown name, with the nearest known one if it is near.
 pub(crate) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
-    if name == NAMESPACE[0] {
+    if name == "ns" {
         let problem = "`ns` is not known here: a request for keys, leases or claims has one, in its query";
         return Problem::parameter(name, problem);
     }

@@ -2,7 +2,7 @@
 
 use super::dto::{self, Values};
 use super::fence::{checked_name, is_token};
-use super::fields::{Fields, parse_body};
+use super::fields::{Fields, GivenValue, parse_body};
 use super::idempotency;
 use super::kv::foreign;
 use super::media::{EXPECTED, is_media_type};
@@ -293,7 +293,8 @@ fn put(fields: &mut Fields<'_>, new_id: NewId<'_>) -> Result<(Op, Shape), Proble
     let key = fields.require_key()?;
     let lease = choice_by_fields(new_id, fields, LeaseChoice::Detach)?;
     let value = fields.value()?;
-    let (value, is_json) = value.ok_or_else(|| fields.wrong("value", "there, nor `value_base64`, nor `value_json`"))?;
+    let GivenValue { value, is_json } =
+        value.ok_or_else(|| fields.wrong("value", "there, nor `value_base64`, nor `value_json`"))?;
     let content_type = stored_type(fields, is_json)?;
     let prev_kv = fields.bool("prev")?.unwrap_or(false);
     let op = PutOp { key, value, content_type, lease, prev_kv, ignore_value: false };
@@ -388,7 +389,7 @@ fn encode(json: &mut Writer, reply: &TxnReply, shapes: &[Shape], extent: Extent<
     }
     for (result, shape) in reply.results.iter().zip(shapes) {
         json.open();
-        encode_result(json, result, shape, (reply.revision, extent.times))?;
+        encode_result(json, result, shape, reply.revision, extent.times)?;
         json.close();
     }
     json.close_list();
@@ -402,7 +403,8 @@ fn encode_result(
     json: &mut Writer,
     result: &OpReply,
     shape: &Shape,
-    (revision, times): (Revision, Times<'_>),
+    revision: Revision,
+    times: Times<'_>,
 ) -> Result<(), Problem> {
     let entry =
         |json: &mut Writer, kv: &KeyValue, values| dto::entry_with_ttl(json, kv, values, (times.ttl_ms)(kv.lease));

@@ -8,8 +8,9 @@ mod poll;
 mod stream;
 
 use super::keys;
-use super::list::{NDJSON, span};
+use super::list::span;
 use super::query::{Names, Query, choose};
+use super::streaming::{NDJSON, SSE};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::problem::Problem;
 use crate::model::limits::{
@@ -22,9 +23,6 @@ use bytes::Bytes;
 use encode::{Format, Shape};
 use std::time::Duration;
 
-const SSE: &str = "text/event-stream";
-/// How soon a browser comes back after a stream has ended.
-pub(super) const SSE_RETRY: &[u8] = b"retry: 1000\n\n";
 const LAST_EVENT_ID: &str = "last-event-id";
 const REPEATABLE: &[&str] = &["key", "prefix"];
 
@@ -44,7 +42,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if timeout.is_some_and(|timeout| timeout.is_zero()) {
         return Err(Problem::parameter("timeout", "`timeout` is at least 1ms"));
     }
-    super::fence::refuse(call)?;
+    call.read_fences()?;
     let trail = call.trail.clone();
     let context = Context { trail, ..Context::new(call.caller.clone(), Duration::from_millis(TIMEOUT_DEFAULT_MS)) };
     if let (WatchStart::Now, Some(point)) = (request.start, query.point("after")?) {

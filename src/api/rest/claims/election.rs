@@ -1,17 +1,19 @@
-//! What only elections have: a candidate's value, the leader's word, waiting for another leader, and the
-//! stream of leaders.
+//! The operations that only elections have: proclaiming a value, waiting for another leader, and observing leaders.
 
-use super::hold::{problem_line, stream};
-use super::{checked_value, encode, idempotency, name, name_and_lease};
+use super::encode;
+use super::hold::problem_line;
+use super::request::{checked_value, read_name, read_name_and_lease};
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, read_options};
+use crate::api::call::{ALWAYS, Call, IN_NAMESPACE, NAMESPACE, Outcome, READ, read_options};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::rest::conditions::{Tags, etag, header_tags};
-use crate::api::rest::fields::{Fields, Scalars, parse_body};
+use crate::api::rest::fields::{Fields, parse_body};
+use crate::api::rest::idempotency;
 use crate::api::rest::query::Names;
-use crate::api::rest::watch::{SSE_RETRY, seen_last};
+use crate::api::rest::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
+use crate::api::rest::watch::seen_last;
 use crate::model::ClaimKind;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::service::Consistency;
@@ -25,28 +27,13 @@ use std::time::Duration;
 
 const WATCH: Names = Names { allowed: &[&["wait"], READ, NAMESPACE, ALWAYS] };
 const OBSERVE: Names = Names { allowed: &[&["bookmarks", "format"], READ, NAMESPACE, ALWAYS] };
-const PROCLAIM: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 
-const NDJSON: &str = "application/x-ndjson";
-const SSE: &str = "text/event-stream";
 const BOOKMARKS: Duration = Duration::from_secs(5);
-
-/// `value` by query or body, or `value_base64` in the body.
-pub(super) fn value(scalars: &mut Scalars<'_, '_>, body: &[u8]) -> Result<Bytes, Problem> {
-    if let Some(value) = scalars.text("value")? {
-        return checked_value(Bytes::from(value.into_bytes()));
-    }
-    let encoded = match body {
-        [] => None,
-        body => Fields::of(parse_body(body)?, "")?.bytes("value", "value_base64")?,
-    };
-    checked_value(encoded.unwrap_or_default())
-}
 
 /// `GET /v1/elections/{name}`: the ETag is the leader's token.
 pub(crate) async fn watch_leader(call: &mut Call) -> Outcome {
     let query = call.query(&WATCH)?;
-    let of = name(call, ClaimKind::Election)?;
+    let of = read_name(call, ClaimKind::Election)?;
     call.accepts(&["application/json"])?;
     let known = match header_tags(call, &IF_NONE_MATCH)? {
         None => None,
@@ -76,8 +63,8 @@ pub(crate) async fn watch_leader(call: &mut Call) -> Outcome {
 
 /// `PUT …/claims/{lease}`: the value as it is, or as a member of a JSON body.
 pub(crate) async fn proclaim(call: &mut Call) -> Outcome {
-    let query = call.query(&PROCLAIM)?;
-    let (of, lease) = name_and_lease(call, ClaimKind::Election)?;
+    let query = call.query(&IN_NAMESPACE)?;
+    let (of, lease) = read_name_and_lease(call, ClaimKind::Election)?;
     let context = call.context(&query)?;
     let given = call.header_text("content-type")?.unwrap_or_default();
     let is_json =
@@ -108,7 +95,7 @@ enum Form {
 /// `GET …/{name}/observe`.
 pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let query = call.query(&OBSERVE)?;
-    let of = name(call, ClaimKind::Election)?;
+    let of = read_name(call, ClaimKind::Election)?;
     let accepted = if call.accepted(&[NDJSON, SSE])? == SSE { Form::Events } else { Form::Lines };
     let form = query.choice("format", &[("ndjson", Form::Lines), ("sse", Form::Events)])?.unwrap_or(accepted);
     let bookmarks = match query.text("bookmarks")? {
@@ -135,7 +122,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
         Some((Ok::<_, io::Error>(line), telling))
     });
     let content_type = if form == Form::Events { SSE } else { NDJSON };
-    Ok(stream(answer.header, Body::stream(lines).admitted(Some(admission)), content_type))
+    Ok(reply_with_stream(answer.header, Body::stream(lines).admitted(Some(admission)), content_type))
 }
 
 struct Telling {

@@ -1,6 +1,8 @@
 //! Claims and their queues as JSON.
 
 use crate::api::json::Writer;
+use crate::api::problem::Problem;
+use crate::api::status::Code;
 use crate::model::ClaimKind;
 use crate::service::claims::{Claim, ClaimQueue};
 
@@ -69,4 +71,27 @@ pub(super) fn queue(json: &mut Writer, queue: &ClaimQueue) {
     }
     json.int("revision", queue.revision);
     json.close();
+}
+
+/// Refuses a claim that another holds, and says who that is and how many are waiting.
+pub(super) fn refusal(kind: ClaimKind, holder: Option<&Claim>, waiting: u64, waited_ms: u64) -> Problem {
+    let code = if kind == ClaimKind::Election { Code::LeaderExists } else { Code::LockHeld };
+    let detail = match holder {
+        Some(holder) => {
+            let owner = holder.label.name.clone().unwrap_or_else(|| format!("lease {:016x}", holder.lease));
+            let left = holder.remaining_ms.map(|left_ms| format!(", {} s left", left_ms / 1000)).unwrap_or_default();
+            let of = format!("{} '{}'", holder.of.kind.singular(), holder.of.name);
+            format!("{of} is held by {owner} (token {}{left}); {waiting} waiting", holder.token)
+        }
+        None => format!("not held in time; {waiting} waiting"),
+    };
+    let mut members = Writer::default();
+    members.name("holder");
+    match holder {
+        Some(holder) => claim(&mut members, holder),
+        None => members.item_raw(b"null"),
+    }
+    members.count("waiting", waiting);
+    members.count("waited_ms", waited_ms);
+    Problem::new(code, detail).members(&members)
 }

@@ -3,34 +3,32 @@
 //! Invariants: each line is the claim as it stands, the last one a problem if the claim ended; a client
 //! that goes away, or reads nothing, holds no longer than its lease.
 
-use super::{Asked, asked, name, names, refused};
+use super::encode;
+use super::request::{Asked, query_names, read_name, read_request};
 use crate::api::body::Body;
-use crate::api::call::{Call, Outcome, Reply};
+use crate::api::call::{Call, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::{Around, Problem};
 use crate::api::receive;
 use crate::api::rest::idempotency;
+use crate::api::rest::streaming::{NDJSON, reply_with_stream};
 use crate::model::ClaimKind;
 use crate::model::limits::HOLD_TIMEOUT_S;
 use crate::net::Vanishing;
 use crate::service::claims::{Acquired, Hold, HoldStep};
 use bytes::Bytes;
 use futures_util::stream::unfold;
-use hyper::Response;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use std::io;
 use std::time::Duration;
 
-const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
-
 pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
-    let query = call.query(names(kind))?;
-    let of = name(call, kind)?;
+    let query = call.query(query_names(kind))?;
+    let of = read_name(call, kind)?;
     call.body_is(&["application/json"])?;
     let context = call.context(&query)?;
     idempotency::refuse(call)?;
     let body = receive::whole(call).await?;
-    let Asked { request, wait, enqueue } = asked(&query, &body, of)?;
+    let Asked { request, wait, enqueue } = read_request(&query, &body, of)?;
     if enqueue {
         return Err(Problem::parameter("enqueue", "`hold` is told when it holds: leave `enqueue` out"));
     }
@@ -40,7 +38,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let hold = match answer.body {
         Ok(hold) => hold,
         Err(Acquired::Refused { holder, waiting, waited_ms }) => {
-            return Err(refused(kind, holder.as_ref(), (waiting, waited_ms)).header(answer.header));
+            return Err(encode::refusal(kind, holder.as_ref(), waiting, waited_ms).header(answer.header));
         }
         Err(_) => return Err(super::super::kv::foreign("a claim that is none")),
     };
@@ -49,18 +47,9 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
         let line = telling.next().await?;
         Some((Ok::<_, io::Error>(line), telling))
     });
-    let mut reply = stream(answer.header, Body::stream(lines).admitted(Some(admission)), "application/x-ndjson");
+    let mut reply = reply_with_stream(answer.header, Body::stream(lines).admitted(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(Vanishing(Duration::from_secs(HOLD_TIMEOUT_S)));
     Ok(reply)
-}
-
-pub(super) fn stream(header: crate::service::Header, body: Body, content_type: &'static str) -> Reply {
-    let mut response = Response::new(body);
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    Reply { header: Some(header), response }
 }
 
 struct Telling {
@@ -75,9 +64,9 @@ impl Telling {
         let step = self.hold.as_mut()?.next().await;
         let mut json = Writer::with_capacity(256);
         match step {
-            HoldStep::Stands(claim) => super::encode::claim(&mut json, &claim),
+            HoldStep::Stands(claim) => encode::claim(&mut json, &claim),
             HoldStep::Refused { holder, waiting } => {
-                self.end(&mut json, &refused(self.kind, holder.as_ref(), (waiting, 0)));
+                self.end(&mut json, &encode::refusal(self.kind, holder.as_ref(), waiting, 0));
             }
             HoldStep::Lost(failure) => self.end(&mut json, &Problem::from(failure)),
         }

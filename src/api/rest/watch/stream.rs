@@ -1,19 +1,16 @@
 //! A watch as a stream of lines, as fast as its reader takes them: the next step is asked for when the
 //! one before has gone to the connection.
 
-use super::super::list::{NDJSON, X_ACCEL_BUFFERING};
+use super::super::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use super::encode::{Format, Lines, Shape};
-use super::{SSE, SSE_RETRY};
-use crate::api::access::client;
 use crate::api::body::Body;
-use crate::api::call::{Call, Outcome, Reply};
+use crate::api::call::{Call, Outcome};
+use crate::api::credentials::client;
 use crate::api::problem::Problem;
 use crate::model::{Failure, Rejection};
 use crate::service::{Context, WatchRequest, WatchStep, WatchStream};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use hyper::Response;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use std::io;
 use std::pin::Pin;
 use std::time::Duration;
@@ -38,16 +35,11 @@ pub(super) async fn open(call: &mut Call, context: &Context, request: WatchReque
         over: manner.timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
         request_id: call.request_id.clone(),
     });
-    let mut response = Response::new(Body::stream(lines.into_stream()));
-    let headers = response.headers_mut();
     let content_type = match manner.format {
         Format::Sse => SSE,
         Format::Ndjson => NDJSON,
     };
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    Ok(Reply { header: Some(answer.header), response })
+    Ok(reply_with_stream(answer.header, Body::stream(lines.into_stream()), content_type))
 }
 
 struct Open {

@@ -1,0 +1,127 @@
+//! The one guard of REST, gRPC and the JSON gateway: who asks, in which namespace, and whether they may.
+//!
+//! Invariants: it decides only whether a caller may ask for an operation at all, and rights to keys are checked where
+//! the keys are read or written. A public operation never looks at credentials, and must reveal nothing that is stored.
+//! It must not know how a protocol words a refusal.
+
+use super::State;
+use super::credentials::{Credentials, client};
+use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
+use crate::model::namespace::USER_NAMESPACE_HEADER;
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
+use crate::service::audit::Trail;
+use crate::service::auth::EntryRefusal;
+use crate::service::auth::jwt::Bearer;
+use crate::service::{Admits, Service};
+use hyper::header::HeaderMap;
+use hyper::http::Extensions;
+use std::time::Duration;
+
+/// What an operation is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// One namespace, which a request can name in several ways.
+    Namespace,
+    /// The whole cluster.
+    Cluster,
+    /// This process, whichever namespace the request names.
+    Member,
+}
+
+/// The right that an operation needs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Right {
+    pub(super) admits: Admits,
+    pub(super) reach: Reach,
+    /// The role `on-call` is admitted wherever operators are.
+    pub(super) is_on_call_duty: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Protocol {
+    Rest,
+    /// gRPC, and the JSON gateway in front of it.
+    Etcd,
+}
+
+/// A request as the guard sees it.
+pub(super) struct Guard<'a> {
+    pub(super) protocol: Protocol,
+    pub(super) right: Right,
+    /// The namespace that the request names, whether it exists or not.
+    pub(super) named: Option<&'a str>,
+    pub(super) headers: &'a HeaderMap,
+    pub(super) extensions: &'a Extensions,
+    pub(super) trail: Option<&'a Trail>,
+}
+
+/// A request whose caller and namespace are known.
+pub(super) struct Identified {
+    pub(super) caller: Caller,
+    /// The service of the namespace that the request is for.
+    pub(super) service: Service,
+    /// When the caller's token expires. A stream must end then.
+    pub(super) token_ends_ms: Option<u64>,
+    /// Whether the caller may ask. A denial comes with the caller, so that REST can explain it.
+    pub(super) permission: Result<(), Failure>,
+}
+
+/// Why the caller or the namespace could not be identified.
+#[derive(Debug)]
+pub(super) enum Unidentified {
+    /// The namespace of a public operation could not be opened.
+    Namespace(Failure),
+    MalformedCredentials(AuthRefusal),
+    Entry(EntryRefusal),
+}
+
+impl Guard<'_> {
+    pub(super) async fn check(&self, state: &State) -> Result<Identified, Unidentified> {
+        let is_in_namespace = self.right.reach == Reach::Namespace;
+        let named = self.named.filter(|_| is_in_namespace);
+        if self.right.admits == Admits::Anybody {
+            let service = match named {
+                Some(name) => state.service.open(name).await.map_err(Unidentified::Namespace)?,
+                None => state.service.clone(),
+            };
+            return Ok(Identified { caller: Caller::Anonymous, service, token_ends_ms: None, permission: Ok(()) });
+        }
+        let (credentials, home) = match self.protocol {
+            Protocol::Rest => (Credentials::from_rest(self.headers), self.headers.get(USER_NAMESPACE_HEADER)),
+            Protocol::Etcd => (Credentials::from_grpc(self.headers), None),
+        };
+        let credentials = credentials.map_err(Unidentified::MalformedCredentials)?;
+        let credentials = credentials.or_certificate(self.extensions, state.options.client_naming);
+        if let Some(trail) = self.trail {
+            credentials.note_in(trail);
+        }
+        let home = home.and_then(|name| name.to_str().ok());
+        let entered = state.service.try_enter(named, home, credentials.shown(), client(self.extensions)).await;
+        let (Bearer { caller, ends_ms }, entered) = entered.map_err(Unidentified::Entry)?;
+        if let Some(trail) = self.trail {
+            entered.audit_caller(trail, &caller, credentials.shown());
+        }
+        let service = if is_in_namespace { entered } else { state.service.clone() };
+        if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
+            trail.within(name);
+        }
+        let permission = self.authorize(&service, &caller).await;
+        Ok(Identified { caller, service, token_ends_ms: ends_ms, permission })
+    }
+
+    async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
+        let Right { admits, reach, is_on_call_duty } = self.right;
+        let timeout = Duration::from_millis(match self.protocol {
+            Protocol::Rest => TIMEOUT_DEFAULT_MS,
+            Protocol::Etcd => TIMEOUT_ETCD_MS,
+        });
+        // What any user may see of the cluster is open to a namespace's users too.
+        let home = (admits == Admits::Users && reach == Reach::Cluster).then(|| service.find_home(caller));
+        home.as_ref().unwrap_or(service).admit_for_duty(caller, admits, is_on_call_duty, timeout).await?;
+        // A namespace's root is not an operator of the cluster, however the namespace was named.
+        if admits == Admits::Operators && service.namespace().is_some() {
+            return Err(Rejection::PermissionDenied(Need::Operate).into());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,72 @@
+//! The description of one REST operation, as its row in `routes` gives it.
+//!
+//! It must not know the table or any handler, because handlers read these descriptions.
+
+use super::guard::{Reach, Right};
+use crate::service::Admits;
+
+/// One operation of the HTTP API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Route {
+    /// Upper case, as on the wire.
+    pub method: &'static str,
+    /// As in openapi.yaml; a last segment `{key}` takes the rest of the path, slashes included, `{id}` one.
+    pub path: &'static str,
+    pub operation_id: &'static str,
+}
+
+/// What an operation does. When a write fails, the answer must say whether it was applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// Changes no replicated state.
+    Reads,
+    /// A GET that answers with a stream. It has no HEAD, which would cost as much and could not give a length.
+    Streams,
+    /// Writes to the store, so `Tenure-Fence` can guard it.
+    Writes,
+    /// Changes something that no fence is checked for, such as accounts, members or a lease's deadline.
+    WritesUnfenced,
+}
+
+#[derive(Debug)]
+pub(crate) struct OperationDef {
+    pub(crate) route: Route,
+    pub(crate) effect: Effect,
+    pub(crate) admits: Admits,
+    pub(crate) reach: Reach,
+    /// The role `on-call` is admitted wherever operators are. No such operation may send data to another host.
+    pub(crate) is_on_call_duty: bool,
+    /// The name of a refusal in the audit log, whichever API was used. etcd has one method for a key and for a range.
+    pub(crate) audit_name: &'static str,
+    /// The audit log records the request whatever its outcome: logins, and changes to the store, its users or its
+    /// members that need more than an ordinary user.
+    pub(crate) administers: bool,
+}
+
+impl OperationDef {
+    pub(super) const fn new(route: Route, effect: Effect, admits: Admits, reach: Reach) -> Self {
+        let administers = effect.mutates() && !matches!(admits, Admits::Anybody | Admits::Users);
+        Self { route, effect, admits, reach, is_on_call_duty: false, audit_name: route.operation_id, administers }
+    }
+
+    pub(super) fn right(&self) -> Right {
+        Right { admits: self.admits, reach: self.reach, is_on_call_duty: self.is_on_call_duty }
+    }
+
+    pub(super) fn is_public(&self) -> bool {
+        self.admits == Admits::Anybody
+    }
+
+    /// Whether the path holds a name that may be any text.
+    pub(super) fn has_name_in_path(&self) -> bool {
+        const ROOTS: [&str; 6] =
+            ["/v1/locks/", "/v1/semaphores/", "/v1/elections/", "/v1/users/", "/v1/roles/", "/v1/cluster/members/"];
+        ROOTS.iter().any(|root| self.route.path.starts_with(root))
+    }
+}
+
+impl Effect {
+    pub(super) const fn mutates(self) -> bool {
+        matches!(self, Self::Writes | Self::WritesUnfenced)
+    }
+}
