@@ -1,6 +1,5 @@
 //! What a shell is told when it asks how a line could go on: commands and flags, and keys of the store.
 
-use super::args::Cli;
 use super::exit::CliError;
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
@@ -16,8 +15,8 @@ const KEYS_MAX: usize = 500;
 const PASSED_ON: [&str; 8] = ["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key"];
 
 /// Answers a shell and ends the process, if it is one that asks.
-pub(super) fn answer() {
-    CompleteEnv::with_factory(Cli::definition).var(VARIABLE).complete();
+pub(super) fn answer(definition: fn() -> clap::Command) {
+    CompleteEnv::with_factory(definition).var(VARIABLE).complete();
 }
 
 /// The script by which a shell asks.

@@ -50,24 +50,22 @@ pub(super) fn of(
     if global.curl {
         return Ok(Credentials::named(name(user)));
     }
-    let (name, password) = login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
-    let (first, second) = list_readings(password, user, file.as_deref());
-    let credentials = Credentials::password(&name, &first)?;
-    Ok(match second {
-        Some(second) => credentials.with_fallback(Credentials::password(&name, &second)?),
+    let Login { name, password, untrimmed } =
+        read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
+    let credentials = Credentials::password(&name, &password)?;
+    Ok(match untrimmed {
+        Some(untrimmed) => credentials.with_fallback(Credentials::password(&name, &untrimmed)?),
         None => credentials,
     })
 }
 
-/// The password that `login` returned, without what editors add to a file. If that differs, the second one is the
-/// password as 0.2.0 read and stored it.
-pub(super) fn list_readings(password: String, user: &str, file: Option<&Path>) -> (String, Option<String>) {
-    let trimmed = trim_file_password(&password);
-    if file.is_none() || user.contains(':') || trimmed == password {
-        (password, None)
-    } else {
-        (trimmed.to_owned(), Some(password))
-    }
+/// A user's name and password.
+pub(super) struct Login {
+    pub(super) name: String,
+    /// The password, without what editors add to a file.
+    pub(super) password: String,
+    /// The password as 0.2.0 read it from a file and stored it, if that differs.
+    pub(super) untrimmed: Option<String>,
 }
 
 /// Leaves out a byte-order mark and blank last lines. Blanks at the end of the password's own line stay.
@@ -86,30 +84,34 @@ fn name(user: &str) -> &str {
     user.split_once(':').map_or(user, |(name, _)| name)
 }
 
-/// Name and password of `NAME[:PASSWORD]`; the password from the file, or from who sits at the terminal.
-pub(super) fn login(user: &str, file: Option<&Path>, instead: &str) -> Result<(String, String), CliError> {
+/// Parses `NAME[:PASSWORD]`. A missing password is read from the file, or else asked for at the terminal.
+pub(super) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if name(user).is_empty() {
         return Err(CliError::Usage("a user is NAME or NAME:PASSWORD, and the name is not empty".to_owned()));
     }
-    let password = match (user.split_once(':'), file) {
-        (Some((_, password)), _) => password.to_owned(),
-        (None, Some(file)) => from_file(file)?,
-        (None, None) => asked("password", user, instead)?,
+    let (password, untrimmed) = match (user.split_once(':'), file) {
+        (Some((_, password)), _) => (password.to_owned(), None),
+        (None, Some(file)) => {
+            let text = from_file(file)?;
+            let trimmed = trim_file_password(&text).to_owned();
+            let untrimmed = (text != trimmed).then_some(text);
+            (trimmed, untrimmed)
+        }
+        (None, None) => (asked("password", user, instead)?, None),
     };
-    Ok((name(user).to_owned(), password))
+    Ok(Login { name: name(user).to_owned(), password, untrimmed })
 }
 
-/// As `login`, of a password that is new: what is typed at a terminal is typed twice.
-pub(super) fn new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<(String, String), CliError> {
+/// Like `read_login`, for a new password: the terminal asks for it twice.
+pub(super) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if file.is_none() && !user.contains(':') && !user.is_empty() {
         let password = asked("new password", user, instead)?;
         if asked("repeat the new password", user, instead)? != password {
             return Err(CliError::Usage("the two passwords differ: nothing was changed".to_owned()));
         }
-        return Ok((user.to_owned(), password));
+        return Ok(Login { name: user.to_owned(), password, untrimmed: None });
     }
-    let (name, password) = login(user, file, instead)?;
-    Ok((name, list_readings(password, user, file).0))
+    read_login(user, file, instead)
 }
 
 fn from_file(path: &Path) -> Result<String, CliError> {
@@ -208,14 +210,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("password");
         std::fs::write(&file, "p:w \r\n").unwrap();
+        let login = |user, file: Option<&Path>| read_login(user, file, "").map(|login| (login.name, login.password));
         let pair = |name: &str, password: &str| (name.to_owned(), password.to_owned());
-        assert_eq!(login("ann:a:b", None, "").unwrap(), pair("ann", "a:b"));
-        assert_eq!(login("ann:", None, "").unwrap(), pair("ann", ""));
-        assert_eq!(login("ann", Some(&file), "").unwrap(), pair("ann", "p:w "));
-        let wrong = login(":canary", None, "").unwrap_err();
+        assert_eq!(login("ann:a:b", None).unwrap(), pair("ann", "a:b"));
+        assert_eq!(login("ann:", None).unwrap(), pair("ann", ""));
+        assert_eq!(login("ann", Some(&file)).unwrap(), pair("ann", "p:w "));
+        let wrong = login(":canary", None).unwrap_err();
         assert!(wrong.exit_code() == 2 && !wrong.to_string().contains("canary"), "{wrong}");
         std::fs::write(&file, vec![b'x'; 5 << 10]).unwrap();
-        assert!(login("ann", Some(&file), "").unwrap_err().to_string().contains("more than a password"));
-        assert!(login("ann", Some(&dir.path().join("none")), "").unwrap_err().to_string().contains("none"));
+        assert!(login("ann", Some(&file)).unwrap_err().to_string().contains("more than a password"));
+        assert!(login("ann", Some(&dir.path().join("none"))).unwrap_err().to_string().contains("none"));
     }
 }

@@ -1,16 +1,12 @@
-//! Failures of commands: their exit codes and how they are told.
+//! Failures of commands: their exit codes, messages and hints.
 
 use super::advice;
-use super::args::Global;
-use super::output::{Mode, colour_for_stderr, escaped, laid_out};
 use crate::client::{self, Applied, Kind};
 use crate::node::config::ConfigError;
-use owo_colors::OwoColorize as _;
 use serde_json::json;
 use std::ffi::OsStr;
-use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ExitCode, ExitStatus};
+use std::process::ExitStatus;
 use thiserror::Error;
 
 pub(super) const DONE: u8 = 0;
@@ -55,8 +51,16 @@ pub(super) enum CliError {
 }
 
 impl CliError {
+    pub(super) fn new(code: u8, message: impl Into<String>) -> Self {
+        Self::Failed { message: message.into(), hint: None, code }
+    }
+
     pub(super) fn other(message: impl Into<String>) -> Self {
-        Self::Failed { message: message.into(), hint: None, code: OTHER }
+        Self::new(OTHER, message)
+    }
+
+    pub(super) fn unavailable(message: impl ToString) -> Self {
+        Self::new(UNAVAILABLE, message.to_string())
     }
 
     pub(super) fn io(context: &str, error: &std::io::Error) -> Self {
@@ -66,7 +70,7 @@ impl CliError {
     /// A command that was to be run.
     pub(super) fn not_started(program: &OsStr, error: &std::io::Error) -> Self {
         let code = if error.kind() == std::io::ErrorKind::NotFound { NO_COMMAND } else { NOT_EXECUTABLE };
-        Self::Failed { message: format!("{}: {error}", program.display()), hint: None, code }
+        Self::new(code, format!("{}: {error}", program.display()))
     }
 
     pub(super) fn said(self, message: String) -> Self {
@@ -117,7 +121,7 @@ impl CliError {
         }
     }
 
-    fn hint(&self) -> Option<String> {
+    pub(super) fn hint(&self) -> Option<String> {
         match self {
             Self::Failed { hint, .. } => hint.clone(),
             Self::Advised { hint, .. } => Some(hint.clone()),
@@ -142,7 +146,7 @@ impl CliError {
     }
 
     /// The problem document, or one in its likeness for failures that no member told us of.
-    fn document(&self) -> String {
+    pub(super) fn document(&self) -> String {
         if let Self::Advised { error, .. } | Self::Said { error, .. } = self {
             return error.document();
         }
@@ -195,41 +199,6 @@ pub(super) fn code_of(status: ExitStatus) -> u8 {
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }
 
-/// Tells a failure on stderr, in the way the command's output mode asks for.
-#[derive(Debug)]
-pub(super) struct Reporter {
-    json: bool,
-    colour: bool,
-}
-
-impl Reporter {
-    pub(super) fn new(global: &Global) -> Self {
-        Self { json: matches!(global.output, Some(Mode::Json | Mode::Ndjson)), colour: colour_for_stderr(global.color) }
-    }
-
-    pub(super) fn report(&self, error: &CliError) -> ExitCode {
-        if !matches!(error, CliError::PipeClosed | CliError::Told(_)) {
-            let text = if self.json { escaped(&error.document()) + "\n" } else { self.text(error) };
-            // With stderr gone, the exit code is all that is left to tell.
-            std::io::stderr().write_all(text.as_bytes()).ok();
-        }
-        ExitCode::from(error.exit_code())
-    }
-
-    fn text(&self, error: &CliError) -> String {
-        let (label, hint) = if self.colour {
-            ("error:".bright_red().bold().to_string(), "hint:".cyan().to_string())
-        } else {
-            ("error:".to_owned(), "hint:".to_owned())
-        };
-        let mut text = format!("{label} {}\n", laid_out(&error.message()));
-        if let Some(advice) = error.hint() {
-            text.push_str(&format!("{hint} {}\n", laid_out(&advice)));
-        }
-        text
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -251,14 +220,6 @@ mod tests {
         assert_eq!(CliError::from(client::Error::Usage(String::new())).exit_code(), USAGE);
         assert_eq!(CliError::PipeClosed.exit_code(), DONE);
         assert_eq!(CliError::other("x").exit_code(), OTHER);
-    }
-
-    #[test]
-    fn text_has_a_label_and_a_hint() {
-        let plain = Reporter { json: false, colour: false }.text(&unreachable());
-        assert!(plain.starts_with("error: cannot reach http://h:1: Connection refused\nhint: is a member"), "{plain}");
-        assert!(!plain.contains('\x1b'));
-        assert!(Reporter { json: false, colour: true }.text(&unreachable()).contains('\x1b'));
     }
 
     #[test]

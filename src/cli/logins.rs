@@ -7,6 +7,7 @@
 
 use super::context::directory;
 use super::exit::CliError;
+use super::runtime::block_on;
 use crate::client::{Credentials, Endpoint, oidc};
 use crate::env::{Clock as _, SystemClock};
 use rustix::fs::{FlockOperation, flock};
@@ -133,11 +134,7 @@ fn renewed(path: &Path, of: For<'_>) -> Result<Login, CliError> {
     let Some(login) = common(&load(path)?, of) else {
         return Err(CliError::other("somebody has logged out meanwhile".to_owned()));
     };
-    let mut renewed = login.clone();
-    super::session::block_on(async {
-        renewed = login.renewed().await?;
-        Ok(())
-    })?;
+    let renewed = block_on(login.renewed())?;
     keep(of, Some(&renewed))?;
     Ok(renewed)
 }

@@ -5,12 +5,9 @@
 //! that is either sent or printed as a `curl` line. It must not know the machine, storage or Raft.
 //! Together with the server's keys the only home of clap.
 
-mod account_args;
 mod advice;
 mod args;
-mod backup_args;
 mod bench;
-mod claim_args;
 mod commands;
 mod completion;
 mod context;
@@ -21,24 +18,23 @@ mod forms;
 mod guard;
 mod instance;
 mod logins;
-mod namespace_args;
-mod oncall_args;
 mod output;
-mod past_args;
 mod progress;
 mod render;
+mod reporter;
+mod runtime;
 mod server_flags;
-mod service_args;
 mod session;
 mod signals;
 mod when;
 
-use account_args::AuthCommand;
-use args::{Cli, Command, ConfigCommand, SnapshotCommand, SnapshotRestore};
-use backup_args::{BackupCommand, RestoreTarget};
+use args::{
+    AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
+};
 use clap::FromArgMatches as _;
 use exit::CliError;
 use output::Out;
+use runtime::block_on;
 use session::Session;
 use std::process::ExitCode;
 
@@ -48,7 +44,7 @@ pub fn run() -> ExitCode {
     if let Some(arguments) = guard::arguments() {
         return guard::run(&arguments);
     }
-    completion::answer();
+    completion::answer(Cli::definition);
     let parsed =
         Cli::definition().try_get_matches_from(server_flags::two_dashes(std::env::args_os())).and_then(|matches| {
             let mut cli = Cli::from_arg_matches(&matches)?;
@@ -63,7 +59,7 @@ pub fn run() -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(exit::USAGE));
         }
     };
-    let reporter = exit::Reporter::new(&cli.global);
+    let reporter = reporter::Reporter::new(cli.global.output, cli.global.color);
     match dispatch(cli) {
         Ok(()) => ExitCode::from(exit::DONE),
         Err(error) => reporter.report(&error),
@@ -73,52 +69,44 @@ pub fn run() -> ExitCode {
 fn dispatch(cli: Cli) -> Result<(), CliError> {
     let Cli { global, command } = cli;
     let mode = global.output.unwrap_or_default();
+    let out = || Out::new(global.color);
     match command {
         Command::Serve(flags) => commands::serve::run(flags),
-        Command::Dev(dev) => commands::dev::run(&dev, &mut Out::new(&global)),
-        Command::Config(ConfigCommand::Check(check)) => commands::config::check(&check, &mut Out::new(&global)),
+        Command::Dev(dev) => commands::dev::run(&dev, &mut out()),
+        Command::Config(ConfigCommand::Check(check)) => commands::config::check(&check, &mut out()),
         Command::Config(ConfigCommand::Show(show)) if !show.running => {
-            commands::config::show(show.flags, mode, &mut Out::new(&global))
+            commands::config::show(show.flags, mode, &mut out())
         }
-        Command::Completion(completion) => commands::about::completion(&completion, &mut Out::new(&global)),
+        Command::Completion(completion) => commands::about::completion(&completion, &mut out()),
         Command::Man(man) => commands::about::man(&man),
         Command::Auth(AuthCommand::ResetRoot(reset)) => commands::auth::reset_root(&reset, &global),
         Command::Auth(AuthCommand::Enable) => commands::auth::enable(&global),
         Command::Login(login) => commands::auth::login(&login, &global),
-        Command::Cert(cert) => commands::cert::run(&cert, mode, &mut Out::new(&global)),
-        Command::Version => commands::about::version(mode, &mut Out::new(&global)),
-        Command::Openapi => commands::about::openapi(&mut Out::new(&global)),
-        Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
-            commands::backup::inspect(&inspect, mode, &mut Out::new(&global))
-        }
+        Command::Cert(cert) => commands::cert::run(&cert, mode, &mut out()),
+        Command::Version => commands::about::version(mode, &mut out()),
+        Command::Openapi => commands::about::openapi(&mut out()),
+        Command::Snapshot(SnapshotCommand::Inspect(inspect)) => commands::backup::inspect(&inspect, mode, &mut out()),
         Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
             file,
             target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
-        })) => commands::backup::restore(&file, data_dir, target, mode, &mut Out::new(&global)),
+        })) => commands::backup::restore(&file, data_dir, target, mode, &mut out()),
         Command::Backup(BackupCommand::Status(backups)) => {
-            session::block_on(commands::restore::status(&backups, mode, &mut Out::new(&global)))
+            block_on(commands::restore::status(&backups, mode, &mut out()))
         }
         Command::Restore(restore) if restore.target.data_dir.is_some() => {
-            session::block_on(commands::restore::restore(&restore, &global, &mut Out::new(&global)))
+            block_on(commands::restore::restore(&restore, &global, &mut out()))
         }
-        Command::Restore(restore) => {
-            let mut session = Session::open(&global)?;
-            session::block_on(async {
-                let outcome = commands::restore::restore_to_cluster(&mut session, &restore, &global).await;
-                session.close(outcome)
-            })
-        }
-        Command::Recover(recover) => commands::recover::recover(&recover, mode, &mut Out::new(&global)),
+        Command::Recover(recover) => commands::recover::recover(&recover, mode, &mut out()),
         Command::Bench(bench) => bench::run(&bench, Session::open(&global)?),
         online => {
             let session = Session::open(&global)?;
-            session::block_on(talk(online, session))
+            block_on(talk(online, session, &global))
         }
     }
 }
 
 /// The commands that speak to a member.
-async fn talk(command: Command, mut session: Session) -> Result<(), CliError> {
+async fn talk(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
     let outcome = match command {
         Command::Get(get) => commands::read::get(&mut session, &get).await,
         Command::Ls(ls) => commands::read::ls(&mut session, &ls).await,
@@ -171,6 +159,9 @@ async fn talk(command: Command, mut session: Session) -> Result<(), CliError> {
             )
             .await
         }
+        Command::Restore(restore) => {
+            Box::pin(commands::restore::restore_to_cluster(&mut session, &restore, global)).await
+        }
         Command::Config(ConfigCommand::Show(_)) => commands::config::show_running(&mut session).await,
         Command::Serve(_)
         | Command::Dev(_)
@@ -184,7 +175,6 @@ async fn talk(command: Command, mut session: Session) -> Result<(), CliError> {
         | Command::Openapi
         | Command::Recover(_)
         | Command::Backup(_)
-        | Command::Restore(_)
         | Command::Snapshot(SnapshotCommand::Inspect(_))
         | Command::Bench(_) => Ok(()),
     };

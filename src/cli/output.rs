@@ -1,6 +1,5 @@
 //! Standard output: modes, colours, and what may be sent to a terminal.
 
-use super::args::Global;
 use super::exit::CliError;
 use anstream::{AutoStream, ColorChoice};
 use clap::ValueEnum;
@@ -30,6 +29,11 @@ pub(super) enum Mode {
 }
 
 impl Mode {
+    /// The modes that most commands support.
+    pub(super) const BASIC: &[Self] = &[Self::Human, Self::Json, Self::Ndjson];
+    /// The modes of a command whose result is also a bare value.
+    pub(super) const WITH_VALUE: &[Self] = &[Self::Human, Self::Json, Self::Ndjson, Self::Value];
+
     /// Refuses a mode that the command has no meaning for.
     pub(super) fn among(self, modes: &[Mode]) -> Result<Self, CliError> {
         if modes.contains(&self) {
@@ -72,10 +76,10 @@ pub(super) struct Out {
 }
 
 impl Out {
-    pub(super) fn new(global: &Global) -> Self {
+    pub(super) fn new(colour: Colour) -> Self {
         let stdout = std::io::stdout();
         let terminal = stdout.is_terminal();
-        let colour = decided(global.color, || AutoStream::choice(&std::io::stdout()));
+        let colour = decided(colour, || AutoStream::choice(&std::io::stdout()));
         Self { stdout: BufWriter::new(stdout), terminal, colour }
     }
 
@@ -86,6 +90,11 @@ impl Out {
     /// Bytes exactly as they are.
     pub(super) fn bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.stdout.write_all(bytes).map_err(|error| CliError::output(&error))
+    }
+
+    /// Clears the terminal and moves the cursor to its top.
+    pub(super) fn clear_screen(&mut self) -> Result<(), CliError> {
+        self.bytes(b"\x1b[H\x1b[2J")
     }
 
     /// Bytes that somebody has stored: a pipe gets them as they are, a terminal nothing that it would obey.

@@ -9,7 +9,7 @@ use super::output::{Mode, Out, laid_out};
 use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
-use std::future::Future;
+use serde::de::DeserializeOwned;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl Session {
         };
         Ok(Self {
             client: Client::new(options)?,
-            out: Out::new(global),
+            out: Out::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             curl: global.curl,
             verbose: global.verbose,
@@ -126,6 +126,25 @@ impl Session {
         Ok(self.client.send(request).await?)
     }
 
+    /// Sends the request. With `--curl`, prints it instead and returns `None`.
+    pub(super) async fn send_or_print(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
+        if self.prints_curl(request)? { Ok(None) } else { self.send(request).await.map(Some) }
+    }
+
+    /// Sends the request and returns its answer, for the caller to show to a person. Returns `None` if everything is
+    /// printed already: the curl line, or the answer as JSON.
+    pub(super) async fn fetch_for_human<T: DeserializeOwned>(
+        &mut self,
+        request: &Request,
+    ) -> Result<Option<T>, CliError> {
+        let mode = self.mode.among(Mode::BASIC)?;
+        match self.send_or_print(request).await? {
+            Some(answer) if mode == Mode::Human => Ok(Some(answer.json()?)),
+            Some(answer) => self.out.json_as_sent(&answer.body).map(|()| None),
+            None => Ok(None),
+        }
+    }
+
     pub(super) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
         Ok(self.client.open(request).await?)
     }
@@ -172,18 +191,4 @@ pub(super) fn repeatable(request: Request, retry: &Retry) -> Request {
         Some(key) => request.header("Idempotency-Key", key.clone()),
         None => request,
     }
-}
-
-/// Durations as the API reads them.
-pub(super) fn duration_text(duration: Duration) -> String {
-    match duration.subsec_millis() {
-        0 => format!("{}s", duration.as_secs()),
-        _ => format!("{}ms", duration.as_millis()),
-    }
-}
-
-/// Runs a command's future on this thread.
-pub(super) fn block_on(command: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| CliError::io("async runtime", &error))?.block_on(command)
 }

@@ -1,6 +1,6 @@
-//! The signals that a wrapper passes on to its command, or that end the waiting before there is one.
+//! The signals that stop a command, or that a wrapper passes on to its child.
 
-use super::exit::CliError;
+use super::exit::{CliError, SIGNALLED};
 use rustix::process::Signal;
 use std::io::IsTerminal as _;
 
@@ -11,7 +11,12 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn listen() -> Result<Self, CliError> {
-        Self::listen_to(|_| true)
+        Self::listen_to("signal handlers", |_| true)
+    }
+
+    /// Listens for SIGINT and SIGTERM only, for a command that runs until it is stopped and has no child.
+    pub(super) fn listen_for_stop() -> Result<Self, CliError> {
+        Self::listen_to("wait for signals", |signal| signal == Signal::INT || signal == Signal::TERM)
     }
 
     /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if there is no `/proc` to check.
@@ -19,10 +24,10 @@ impl Signals {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored =
             status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-        Self::listen_to(|signal| signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0))
+        Self::listen_to("signal handlers", |signal| signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0))
     }
 
-    fn listen_to(is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
+    fn listen_to(context: &str, is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
         use tokio::signal::unix::{SignalKind, signal};
         let kinds = [
             (SignalKind::interrupt(), Signal::INT),
@@ -35,9 +40,10 @@ impl Signals {
         let listen = |(kind, sent): (SignalKind, Signal)| Ok((signal(kind)?, sent));
         let streams =
             kinds.into_iter().filter(|(_, sent)| is_wanted(*sent)).map(listen).collect::<std::io::Result<_>>();
-        Ok(Self { streams: streams.map_err(|error| CliError::io("signal handlers", &error))? })
+        Ok(Self { streams: streams.map_err(|error| CliError::io(context, &error))? })
     }
 
+    /// Cancel safe.
     pub(super) async fn next(&mut self) -> Signal {
         let waits = self.streams.iter_mut().map(|(stream, sent)| {
             let sent = *sent;
@@ -57,6 +63,7 @@ pub(super) fn typed(signal: Signal) -> bool {
     (signal == Signal::INT || signal == Signal::QUIT) && std::io::stdin().is_terminal()
 }
 
-pub(super) fn number(signal: Signal) -> u8 {
-    u8::try_from(signal.as_raw()).unwrap_or_default()
+/// The exit code of a process that this signal ended, as shells report it.
+pub(super) fn exit_code(signal: Signal) -> u8 {
+    SIGNALLED + u8::try_from(signal.as_raw()).unwrap_or_default()
 }

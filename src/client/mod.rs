@@ -30,5 +30,6 @@ pub use error::{Applied, Error, Kind, Problem};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
+pub(crate) use transport::duration_text;
 pub use transport::{Answer, Attempt, Client, Options, Stream, Upload};
 pub use watch::{Follow, Followed, WatchEvent};

@@ -67,10 +67,19 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// An answer to who asks for tokens.
-enum Granted {
-    Tokens(Tokens),
-    Refused { code: String, text: String },
+/// An error answer of the provider.
+struct Refusal {
+    code: String,
+    text: String,
+}
+
+impl Refusal {
+    fn parse(answer: &Value) -> Self {
+        let member = |name: &str| answer.get(name).and_then(Value::as_str);
+        let code = member("error").unwrap_or("an answer that is none").to_owned();
+        let text = member("error_description").map_or_else(|| code.clone(), |why| format!("{code}: {why}"));
+        Self { code, text }
+    }
 }
 
 impl Provider {
@@ -105,7 +114,7 @@ impl Provider {
             |scope: &&str| *scope == "openid" || self.described.scopes_supported.iter().any(|has| has == scope);
         let scopes: Vec<&str> = SCOPES.into_iter().filter(|scope| offered(scope)).collect();
         let answer = self.post(url, &[("client_id", &self.client_id), ("scope", &scopes.join(" "))]).await?;
-        serde_json::from_value(answer.clone()).map_err(|_| wrong(&self.issuer, &refusal(&answer).1))
+        serde_json::from_value(answer.clone()).map_err(|_| wrong(&self.issuer, &Refusal::parse(&answer).text))
     }
 
     /// Waits until the code is confirmed.
@@ -118,10 +127,10 @@ impl Provider {
             loop {
                 tokio::time::sleep(pause).await;
                 match self.grant(&[("grant_type", DEVICE), ("device_code", &device.device_code)]).await? {
-                    Granted::Tokens(tokens) => return Ok(tokens),
-                    Granted::Refused { code, .. } if code == "authorization_pending" => {}
-                    Granted::Refused { code, .. } if code == "slow_down" => pause += SLOWER,
-                    Granted::Refused { text, .. } => return Err(wrong(&self.issuer, &text)),
+                    Ok(tokens) => return Ok(tokens),
+                    Err(Refusal { code, .. }) if code == "authorization_pending" => {}
+                    Err(Refusal { code, .. }) if code == "slow_down" => pause += SLOWER,
+                    Err(Refusal { text, .. }) => return Err(wrong(&self.issuer, &text)),
                 }
             }
         };
@@ -135,28 +144,22 @@ impl Provider {
     /// The provider wants to see them again.
     pub async fn renewed(&self, refresh_token: &str) -> Result<Tokens, Error> {
         match self.grant(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await? {
-            Granted::Tokens(tokens) => {
+            Ok(tokens) => {
                 // Not every provider gives out a new one.
                 let refresh_token = tokens.refresh_token.or_else(|| Some(refresh_token.to_owned()));
                 Ok(Tokens { refresh_token, ..tokens })
             }
-            Granted::Refused { text, .. } => Err(wrong(&self.issuer, &text)),
+            Err(Refusal { text, .. }) => Err(wrong(&self.issuer, &text)),
         }
     }
 
-    async fn grant(&self, form: &[(&str, &str)]) -> Result<Granted, Error> {
+    async fn grant(&self, form: &[(&str, &str)]) -> Result<Result<Tokens, Refusal>, Error> {
         let form: Vec<_> = form.iter().copied().chain([("client_id", self.client_id.as_str())]).collect();
         let answer = self.post(&self.described.token_endpoint, &form).await?;
         if answer.get("access_token").is_some() && answer.get("id_token").is_none() {
             return Err(wrong(&self.issuer, "it gave no `id_token`, which says who somebody is"));
         }
-        Ok(match serde_json::from_value(answer.clone()) {
-            Ok(tokens) => Granted::Tokens(tokens),
-            Err(_) => {
-                let (code, text) = refusal(&answer);
-                Granted::Refused { code, text }
-            }
-        })
+        Ok(serde_json::from_value(answer.clone()).map_err(|_| Refusal::parse(&answer)))
     }
 
     async fn post(&self, url: &str, form: &[(&str, &str)]) -> Result<Value, Error> {
@@ -172,14 +175,6 @@ impl Provider {
 
 fn wrong(issuer: &str, problem: &str) -> Error {
     Error::Local { context: format!("the identity provider {issuer}"), message: problem.to_owned() }
-}
-
-/// The code of a refusal, and how to tell it.
-fn refusal(answer: &Value) -> (String, String) {
-    let text = |name: &str| answer.get(name).and_then(Value::as_str);
-    let code = text("error").unwrap_or("an answer that is none").to_owned();
-    let told = text("error_description").map_or_else(|| code.clone(), |why| format!("{code}: {why}"));
-    (code, told)
 }
 
 /// When a signed token ends, in seconds since 1970, as it says itself.

@@ -297,7 +297,8 @@ impl Client {
     }
 }
 
-fn duration_text(duration: Duration) -> String {
+/// Formats a duration as the API reads it.
+pub(crate) fn duration_text(duration: Duration) -> String {
     match duration.subsec_millis() {
         0 => format!("{}s", duration.as_secs()),
         _ => format!("{}ms", duration.as_millis()),

@@ -5,8 +5,8 @@
 //! once per tick, and arms a short timer only for a request head that did not arrive at once.
 
 use super::authority::Authority;
-use super::greeting::HANDSHAKE;
-use super::places::Share;
+use super::share::Share;
+use super::wire::{HANDSHAKE, Noticing};
 use hyper::body::{Body, Frame, SizeHint};
 use std::io;
 use std::net::IpAddr;
@@ -33,12 +33,6 @@ pub struct Client(pub IpAddr);
 /// is answered at once may be asked here.
 #[derive(Debug, Clone, Copy)]
 pub struct NoPlace;
-
-/// What a socket can be told about the peer's silence.
-pub(super) trait Noticing {
-    /// Bytes sent and not acknowledged for this long end the connection.
-    fn notice_within(&self, unacknowledged: Duration) -> io::Result<()>;
-}
 
 /// Shared by a connection's socket, its requests and its task.
 #[derive(Debug, Default)]

@@ -3,10 +3,10 @@
 //! Invariants: it is bounded in time; a client that speaks no TLS where it must is let through to be told so, and is
 //! never served; why somebody was refused is said once in the log.
 
-use super::listen::Limits;
+use super::limits::Limits;
 use super::quiet::Quiet;
 use super::tls::{Certificate, ServerTls, about, explain};
-use super::wire::Wire;
+use super::wire::{HANDSHAKE, Wire};
 use futures_util::future::BoxFuture;
 use std::future::pending;
 use std::io;
@@ -16,9 +16,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-/// The first byte of a handshake, and of nothing in HTTP.
-pub(super) const HANDSHAKE: u8 = 0x16;
 
 /// How long a client that was refused may take to read why.
 const FAREWELL: Duration = Duration::from_millis(500);

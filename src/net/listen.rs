@@ -2,6 +2,7 @@
 
 use super::connection::{Activity, Client, Counted, NoPlace, Patience, Silence, Socket, Vanishing};
 use super::greeting::{Encrypted, Unprotected, greet};
+use super::limits::Limits;
 use super::places::{Place, Places};
 use super::proxies::{Proxies, introduced};
 use super::quiet::Quiet;
@@ -56,23 +57,6 @@ const INTRODUCTIONS_MAX: u32 = 1_024;
 /// How long an arrival waits for the place of another.
 const PLACE: Duration = Duration::from_secs(2);
 
-/// What a listener allows its peers.
-#[derive(Debug, Clone)]
-pub struct Limits {
-    /// `places` tells who gets one.
-    pub connections_max: usize,
-    /// Requests that one HTTP/2 connection may have open.
-    pub streams_max: u32,
-    pub head_bytes_max: usize,
-    pub headers_max: usize,
-    /// From the first byte of a request's head to its last.
-    pub head_timeout: Duration,
-    /// Without a request.
-    pub idle_timeout: Duration,
-    /// Without the peer taking a byte of its answer.
-    pub stall_timeout: Duration,
-}
-
 /// A request's extension: what the port that it came to was given a name for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Port(pub Arc<str>);
@@ -81,12 +65,18 @@ pub struct Port(pub Arc<str>);
 #[derive(Debug)]
 pub struct Listener {
     /// At least one.
-    sockets: Vec<(TcpListener, Option<Port>)>,
+    sockets: Vec<BoundSocket>,
     /// Of the first.
     address: SocketAddr,
     tls: Option<ServerTls>,
     proxies: Proxies,
     disconnect: CancellationToken,
+}
+
+#[derive(Debug)]
+struct BoundSocket {
+    socket: TcpListener,
+    port: Option<Port>,
 }
 
 impl Listener {
@@ -98,7 +88,7 @@ impl Listener {
         let socket = socket.listen(BACKLOG)?;
         let address = socket.local_addr()?;
         Ok(Self {
-            sockets: vec![(socket, None)],
+            sockets: vec![BoundSocket { socket, port: None }],
             address,
             tls: None,
             proxies: Proxies::default(),
@@ -109,7 +99,7 @@ impl Listener {
     /// Also there; what comes to a port with a name tells it.
     pub async fn and(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
         let sockets = Self::bind(address).await?.sockets.into_iter();
-        self.sockets.extend(sockets.map(|(socket, _)| (socket, port.clone())));
+        self.sockets.extend(sockets.map(|bound| BoundSocket { port: port.clone(), ..bound }));
         Ok(self)
     }
 
@@ -141,9 +131,9 @@ impl Listener {
     /// # Errors
     /// If the process has no descriptor left.
     pub fn again(&self) -> io::Result<Self> {
-        let again = |(socket, port): &(TcpListener, Option<Port>)| {
+        let again = |BoundSocket { socket, port }: &BoundSocket| {
             let socket = std::net::TcpListener::from(socket.as_fd().try_clone_to_owned()?);
-            Ok::<_, io::Error>((TcpListener::from_std(socket)?, port.clone()))
+            Ok::<_, io::Error>(BoundSocket { socket: TcpListener::from_std(socket)?, port: port.clone() })
         };
         let sockets = self.sockets.iter().map(again).collect::<io::Result<_>>()?;
         Ok(Self {
@@ -175,7 +165,7 @@ impl Listener {
         let (builder, cut) = (builder(&limits), CancellationToken::new());
         let shared = Arc::new(Shared { builder, limits, tls: self.tls, quiet: Quiet::default(), cut });
         let introductions = Arc::new(Semaphore::new(INTRODUCTIONS_MAX as usize));
-        let admit = async |stream, from: SocketAddr, port: Option<Port>, within| {
+        let admit = async |Accepted { mut stream, from, port }, within| {
             let client = Client(from.ip().to_canonical());
             let disconnect =
                 if self.disconnect.is_cancelled() { CancellationToken::new() } else { self.disconnect.child_token() };
@@ -184,19 +174,19 @@ impl Listener {
                 let (places, stop) = (Arc::clone(&places), stop.clone());
                 let (handler, shared) = (handler.clone(), Arc::clone(&shared));
                 tasks.spawn("connection", async move {
-                    let Some((stream, client)) = meet(stream, client, &shared).await else { return };
+                    let Some(client) = read_proxied_client(&mut stream, client, &shared).await else { return };
                     let place = places.take(client.0, &stop, PLACE).await;
                     drop(introducing);
                     if let Some(place) = place {
                         disconnect
-                            .run_until_cancelled(Box::pin(connection(stream, (client, port), place, handler, shared)))
+                            .run_until_cancelled(Box::pin(connection(stream, client, port, place, handler, shared)))
                             .await;
                     }
                 });
                 return;
             }
             if let Some(place) = places.take(client.0, &stop, within).await {
-                let serving = Box::pin(connection(stream, (client, port), place, handler.clone(), Arc::clone(&shared)));
+                let serving = Box::pin(connection(stream, client, port, place, handler.clone(), Arc::clone(&shared)));
                 tasks.spawn("connection", async move {
                     disconnect.run_until_cancelled(serving).await;
                 });
@@ -207,7 +197,7 @@ impl Listener {
         let mut turn = 0;
         while let Some(accepted) = stop.run_until_cancelled(accept(&self.sockets, &mut turn)).await {
             match accepted {
-                Ok((stream, from, port)) => admit(stream, from, port, PLACE).await,
+                Ok(accepted) => admit(accepted, PLACE).await,
                 Err(error) => {
                     // Out of file descriptors, most likely: accepting at once again would spin.
                     tracing::warn!(%error, "accept failed");
@@ -217,12 +207,12 @@ impl Listener {
             }
         }
         // The kernel has let these in, and their clients may have sent something.
-        for (socket, port) in self.sockets {
+        for BoundSocket { socket, port } in self.sockets {
             let Ok(socket) = socket.into_std() else { continue };
             let waiting = std::iter::from_fn(|| socket.accept().ok()).take(BACKLOG as usize);
             for (stream, from) in waiting {
                 if let Ok(stream) = from_std(stream) {
-                    admit(stream, from, port.clone(), Duration::ZERO).await;
+                    admit(Accepted { stream, from, port: port.clone() }, Duration::ZERO).await;
                 }
             }
         }
@@ -241,28 +231,31 @@ impl Listener {
     }
 }
 
-/// From whichever has somebody; none of them is always asked first.
-async fn accept(
-    sockets: &[(TcpListener, Option<Port>)],
-    turn: &mut usize,
-) -> io::Result<(TcpStream, SocketAddr, Option<Port>)> {
+struct Accepted {
+    stream: TcpStream,
+    from: SocketAddr,
+    port: Option<Port>,
+}
+
+/// Accepts a connection on any of the sockets. They take turns at being polled first.
+async fn accept(sockets: &[BoundSocket], turn: &mut usize) -> io::Result<Accepted> {
     *turn = (*turn + 1) % sockets.len();
     let (before, after) = sockets.split_at(*turn);
     let each = || after.iter().chain(before);
     poll_fn(|cx| {
-        let mut accepted = each().map(|(socket, port)| {
+        let mut accepted = each().map(|BoundSocket { socket, port }| {
             let accepted = socket.poll_accept(cx);
-            accepted.map_ok(|(stream, from)| (stream, from, port.clone()))
+            accepted.map_ok(|(stream, from)| Accepted { stream, from, port: port.clone() })
         });
         accepted.find(Poll::is_ready).unwrap_or(Poll::Pending)
     })
     .await
 }
 
-/// Whose connection a load balancer passes on.
-async fn meet(mut stream: TcpStream, proxy: Client, shared: &Shared) -> Option<(TcpStream, Client)> {
-    match tokio::time::timeout(shared.limits.head_timeout, introduced(&mut stream)).await {
-        Ok(Ok(said)) => Some((stream, said.map_or(proxy, |address| Client(address.to_canonical())))),
+/// Reads which client a load balancer forwards this connection for.
+async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Shared) -> Option<Client> {
+    match tokio::time::timeout(shared.limits.head_timeout, introduced(stream)).await {
+        Ok(Ok(said)) => Some(said.map_or(proxy, |address| Client(address.to_canonical()))),
         Ok(Err(error)) => {
             if error.kind() == io::ErrorKind::InvalidData && shared.quiet.may_say(&proxy.0.to_string()) {
                 tracing::warn!(proxy = %proxy.0, "a connection of a load balancer is refused: {error}");
@@ -310,7 +303,8 @@ fn builder(limits: &Limits) -> Builder<TokioExecutor> {
 
 async fn connection<H, F, B>(
     stream: TcpStream,
-    (client, port): (Client, Option<Port>),
+    client: Client,
+    port: Option<Port>,
     place: Place,
     handler: H,
     shared: Arc<Shared>,

@@ -5,12 +5,13 @@
 //! not know what is asked.
 
 use super::connection::Activity;
+use super::share::{Address, Port, Share};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -19,8 +20,6 @@ use tokio_util::sync::CancellationToken;
 const PARTS: usize = 16;
 /// An arrival that needs a place looks at so many others, spread evenly over all: some microseconds' work.
 const LOOKS: usize = 1_024;
-/// Open requests of all connections: a watch is one for as long as it lasts, and takes some kilobytes.
-const REQUESTS_MAX: usize = 1 << 16;
 /// More than one, to make up for arrivals that found nobody.
 const GO_AT_ONCE: usize = 2;
 
@@ -33,31 +32,6 @@ pub(super) struct Places {
     table: Mutex<Table>,
     /// The log has been told that places ran out, and there has not been much room since.
     told: AtomicBool,
-}
-
-/// What the connections of a port have in common, for each request to count in without a lock.
-#[derive(Debug, Default)]
-pub(super) struct Port {
-    /// Grows with every connection: what is idle since an earlier one is idle for longer.
-    arrivals: AtomicU64,
-    /// Connections with a request under way.
-    at_work: AtomicUsize,
-    at_work_max: usize,
-    at_work_of_one_max: usize,
-    requests: AtomicUsize,
-}
-
-#[derive(Debug, Default)]
-struct Address {
-    open: AtomicUsize,
-    at_work: AtomicUsize,
-}
-
-/// A connection's share in the counts.
-#[derive(Debug, Default)]
-pub(super) struct Share {
-    port: Arc<Port>,
-    address: Arc<Address>,
 }
 
 #[derive(Debug, Default)]
@@ -88,33 +62,6 @@ pub(super) struct Place {
     pub(super) activity: Arc<Activity>,
     /// Cancelled when the connection is to end.
     pub(super) leave: CancellationToken,
-}
-
-impl Share {
-    /// The connection's first request begins: is there a place for its work?
-    pub(super) fn begin(&self) -> bool {
-        let all = self.port.at_work.fetch_add(1, Relaxed);
-        let own = self.address.at_work.fetch_add(1, Relaxed);
-        all < self.port.at_work_max && own < self.port.at_work_of_one_max
-    }
-
-    pub(super) fn end(&self) {
-        self.port.at_work.fetch_sub(1, Relaxed);
-        self.address.at_work.fetch_sub(1, Relaxed);
-    }
-
-    /// A request begins: is there a place for it?
-    pub(super) fn open(&self) -> bool {
-        self.port.requests.fetch_add(1, Relaxed) < REQUESTS_MAX
-    }
-
-    pub(super) fn close(&self) {
-        self.port.requests.fetch_sub(1, Relaxed);
-    }
-
-    pub(super) fn arrivals(&self) -> u64 {
-        self.port.arrivals.load(Relaxed)
-    }
 }
 
 impl Places {

@@ -3,7 +3,6 @@
 //! Nothing above this module sees whether they are encrypted. Invariant: a wire has no delay of
 //! small writes, and one that was dialled gives up on a peer that acknowledges nothing.
 
-use super::connection::Noticing;
 use super::tls::{ClientTls, shown_key};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -12,6 +11,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
+
+/// The first byte of a TLS handshake. No HTTP request begins with it.
+pub(super) const HANDSHAKE: u8 = 0x16;
 
 /// How a connection to others is protected.
 #[derive(Debug, Clone, Default)]
@@ -75,6 +77,12 @@ impl Wire {
             Self::Tls(stream) => stream.get_ref().0,
         }
     }
+}
+
+/// A socket that can time out when its peer acknowledges nothing.
+pub(super) trait Noticing {
+    /// Bytes sent and not acknowledged for this long end the connection.
+    fn notice_within(&self, unacknowledged: Duration) -> io::Result<()>;
 }
 
 impl Noticing for Wire {

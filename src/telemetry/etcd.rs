@@ -51,8 +51,7 @@ where
             sampled::gauge(encoder, name, help, value)?;
         }
         let ids: Vec<_> = facts.peers.iter().map(|(id, _)| (*id, format!("{id:x}"))).collect();
-        let names = ["etcd_network_peer_round_trip_time_seconds", "etcd_network_peer_sent_failures"];
-        peers.write(encoder, names, "To", &ids)
+        peers.write(encoder, "etcd_network_peer_round_trip_time_seconds", "etcd_network_peer_sent_failures", "To", &ids)
     });
 }
 

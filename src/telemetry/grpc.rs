@@ -1,6 +1,6 @@
 //! Calls of gRPC by the names that etcd's dashboards and alerts ask for.
 
-use super::metrics::SECONDS;
+use super::SECONDS;
 use crate::env::host_time;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

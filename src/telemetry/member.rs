@@ -38,15 +38,14 @@ where
         gauge(encoder, "tenure_store_quota_bytes", "Quota of logical bytes", facts.quota_bytes)?;
         gauge(encoder, "tenure_leases", "Leases and TTLs", facts.leases)?;
         let alarms = facts.alarms.iter().map(|(alarm, is_on)| (alarm, number(u64::from(*is_on))));
-        family(encoder, ("tenure_alarm", "1 while the alarm is on"), "alarm", alarms)?;
+        family(encoder, "tenure_alarm", "1 while the alarm is on", "alarm", alarms)?;
         let reachable = facts.followed.iter().map(|member| (&member.name, number(u64::from(member.is_reachable))));
         let help = "1 if this member, leading, has heard from that one lately";
-        family(encoder, ("tenure_raft_member_reachable", help), "member", reachable)?;
+        family(encoder, "tenure_raft_member_reachable", help, "member", reachable)?;
         let lags = facts.followed.iter().map(|member| (&member.name, number(member.lag_entries)));
         let help = "Entries of this member's log, leading, that that one has not got";
-        family(encoder, ("tenure_raft_member_lag_entries", help), "member", lags)?;
-        let names = ["tenure_peer_round_trip_seconds", "tenure_peer_failures"];
-        peers.write(encoder, names, "peer", &facts.peers)
+        family(encoder, "tenure_raft_member_lag_entries", help, "member", lags)?;
+        peers.write(encoder, "tenure_peer_round_trip_seconds", "tenure_peer_failures", "peer", &facts.peers)
     });
 }
 

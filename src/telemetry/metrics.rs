@@ -1,5 +1,6 @@
 //! Every metric of a node, with its name and what it counts.
 
+use super::SECONDS;
 use super::peers::PeerMetrics;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram, info::Info};
 use prometheus_client::registry::{Registry, Unit};
@@ -48,9 +49,6 @@ pub struct Metrics {
     pub disk_reserve: Gauge,
     pub peers: PeerMetrics,
 }
-
-pub(super) const SECONDS: [f64; 14] =
-    [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
 impl Metrics {
     /// Makes all metrics and registers them under `tenure_…`.

@@ -18,3 +18,6 @@ pub use http::HttpMetrics;
 pub use logs::{LogControl, LogError, LogFormat};
 pub use metrics::Metrics;
 pub use prometheus_client::registry::Registry;
+
+/// The buckets of most histograms of durations.
+const SECONDS: [f64; 14] = [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];

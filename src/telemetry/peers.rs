@@ -1,7 +1,7 @@
 //! Traffic and calls between members. They are counted by the peer's id. Who the peers are, and what label each has, is
 //! asked at a scrape: so all have their series before anything fails, and none outlives its member.
 
-use super::metrics::SECONDS;
+use super::SECONDS;
 use super::sampled::family;
 use parking_lot::Mutex;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -44,14 +44,15 @@ impl PeerMetrics {
     pub(super) fn write(
         &self,
         encoder: &mut DescriptorEncoder<'_>,
-        [round_trip, failures]: [&str; 2],
+        round_trip: &str,
+        failures: &str,
         label: &str,
         peers: &[(u64, String)],
     ) -> fmt::Result {
         let calls: Vec<(&String, PeerCalls)> = peers.iter().map(|(id, value)| (value, self.calls_to(*id))).collect();
         let round_trips = calls.iter().map(|(value, calls)| (value, calls.round_trip.clone()));
-        family(encoder, (round_trip, "Time of a heartbeat there and back"), label, round_trips)?;
+        family(encoder, round_trip, "Time of a heartbeat there and back", label, round_trips)?;
         let failed = calls.iter().map(|(value, calls)| (value, calls.failures.clone()));
-        family(encoder, (failures, "Calls to the member that failed"), label, failed)
+        family(encoder, failures, "Calls to the member that failed", label, failed)
     }
 }

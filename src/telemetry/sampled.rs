@@ -55,7 +55,8 @@ pub(super) fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str,
 /// Writes a metric with a series for each value of a label; nothing if there is none.
 pub(super) fn family<M: EncodeMetric>(
     encoder: &mut DescriptorEncoder<'_>,
-    (name, help): (&str, &str),
+    name: &str,
+    help: &str,
     label: &str,
     series: impl IntoIterator<Item = (impl AsRef<str>, M)>,
 ) -> fmt::Result {

@@ -2,139 +2,27 @@
 //! own lease, who hand it on at once; keep-alives; leases that all run out in the same moment while others go on
 //! writing; and one reader of what is long written.
 
-use super::cost::{self, Sample};
+use super::cost;
 use super::grpc;
-use super::load::per_second;
-use super::wire::{self, Wire};
+use super::keys::{FILL_TXN_KEYS, REPLAY_KEYS};
+use super::tally::Tally;
+use super::wire::{self, Wire, lost};
 use crate::cli::args::{BenchLease, BenchLock, BenchReplay};
-use crate::cli::exit::{CliError, UNAVAILABLE};
-use crate::cli::output::Mode;
+use crate::cli::exit::CliError;
 use crate::cli::session::{Session, note};
 use crate::client::{Client, Credentials, Endpoint};
 use crate::env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
 use futures_util::future::{join_all, try_join_all};
-use hdrhistogram::Histogram;
-use parking_lot::Mutex;
-use serde::Serialize;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-const LATENCY_US_MAX: u64 = 120_000_000;
-/// Puts of one transaction that prepares a run.
-const FILL_TXN_KEYS: u64 = 128;
 /// How often it is looked whether the leases are gone.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The bystanders write this often each.
 const BYSTANDER_EVERY: Duration = Duration::from_millis(10);
 const GONE_MAX: Duration = Duration::from_secs(120);
-/// Keys that a history to be replayed is of.
-pub(super) const REPLAY_KEYS: u64 = 1000;
-
-/// One figure of a report, in the order of the columns.
-#[derive(Debug, Serialize)]
-pub(super) struct Report {
-    operation: &'static str,
-    operations: u64,
-    ops_per_s: f64,
-    /// Of an operation; of a lock, from the moment its release is sent until the next holder knows; of an expiry,
-    /// what bystanders wait for their writes.
-    latency_us: Latency,
-    server_cpu_us_per_op: Option<f64>,
-    server_rss_bytes: Option<f64>,
-    /// From the moment the TTLs were over until every key was gone.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    gone_after_s: Option<f64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Latency {
-    mean: f64,
-    p50: u64,
-    p99: u64,
-    max: u64,
-}
-
-/// What a run counts.
-#[derive(Debug)]
-pub(super) struct Tally {
-    pub(super) clock: SystemClock,
-    latency_us: Mutex<Histogram<u64>>,
-    pub(super) operations: AtomicU64,
-}
-
-impl Tally {
-    pub(super) fn new() -> Result<Self, CliError> {
-        let latency_us = Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)
-            .map_err(|error| CliError::other(format!("histogram: {error}")))?;
-        Ok(Self { clock: SystemClock::new(), latency_us: Mutex::new(latency_us), operations: AtomicU64::new(0) })
-    }
-
-    pub(super) fn now_us(&self) -> u64 {
-        u64::try_from(self.clock.monotonic().as_micros()).unwrap_or(u64::MAX)
-    }
-
-    pub(super) fn note(&self, latency_us: u64) {
-        self.operations.fetch_add(1, Ordering::Relaxed);
-        // A latency beyond the histogram's range counts as its end.
-        self.latency_us.lock().saturating_record(latency_us);
-    }
-
-    #[expect(clippy::cast_precision_loss, reason = "means for people")]
-    pub(super) fn report(&self, operation: &'static str, took: Duration, [before, after]: [&Sample; 2]) -> Report {
-        let operations = self.operations.load(Ordering::Relaxed);
-        let latency = self.latency_us.lock();
-        let cpu = after.server_cpu_s.zip(before.server_cpu_s).map(|(after, before)| after - before);
-        Report {
-            operation,
-            operations,
-            ops_per_s: per_second(operations, took),
-            latency_us: Latency {
-                mean: latency.mean(),
-                p50: latency.value_at_quantile(0.5),
-                p99: latency.value_at_quantile(0.99),
-                max: latency.max(),
-            },
-            server_cpu_us_per_op: cpu.filter(|_| operations > 0).map(|cpu| cpu * 1e6 / operations as f64),
-            server_rss_bytes: after.server_rss_bytes,
-            gone_after_s: None,
-        }
-    }
-}
-
-impl Report {
-    pub(super) fn tell(&self, session: &mut Session) -> Result<(), CliError> {
-        if session.mode != Mode::Human {
-            return session.out.json(self);
-        }
-        #[expect(clippy::cast_precision_loss, reason = "milliseconds for people")]
-        let micros = |us: u64| format!("{:.2} ms", us as f64 / 1000.0);
-        let known = |value: Option<f64>, scale: f64, unit: &str| {
-            value.map_or("unknown".to_owned(), |value| format!("{:.1} {unit}", value / scale))
-        };
-        let mut header = vec!["OP", "OPS", "OPS/S", "P50", "P99", "MAX", "SERVER CPU/OP", "SERVER RSS"];
-        let mut row = vec![
-            self.operation.to_owned(),
-            self.operations.to_string(),
-            format!("{:.0}", self.ops_per_s),
-            micros(self.latency_us.p50),
-            micros(self.latency_us.p99),
-            micros(self.latency_us.max),
-            known(self.server_cpu_us_per_op, 1.0, "µs"),
-            known(self.server_rss_bytes, 1_048_576.0, "MiB"),
-        ];
-        if let Some(gone) = self.gone_after_s {
-            header.push("GONE AFTER");
-            row.push(format!("{gone:.2} s"));
-        }
-        session.out.table(&header, vec![row])
-    }
-}
-
-pub(super) fn lost(error: &io::Error) -> CliError {
-    CliError::Failed { message: format!("a connection: {error}"), hint: None, code: UNAVAILABLE }
-}
 
 /// A connection, and who asks on it.
 #[derive(Debug)]
@@ -199,10 +87,10 @@ pub(super) async fn lock(args: &BenchLock, session: &mut Session) -> Result<(), 
             must(&mut wire, "DELETE", &format!("/v1/leases/{lease:x}"), "").await.map(drop)
         }
     });
-    try_join_all(contenders).await.map_err(|error: io::Error| lost(&error))?;
+    try_join_all(contenders).await.map_err(lost)?;
     let took = tally.clock.monotonic().saturating_sub(began);
     let after = cost::sample(&session.client).await;
-    tally.report("lock hand-over", took, [&before, &after]).tell(session)
+    tally.report("lock hand-over", took, &before, &after).tell(session)
 }
 
 pub(super) async fn lease(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
@@ -220,7 +108,7 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
     let credentials = session.client.credentials();
     let mut wires = Vec::new();
     for endpoint in endpoints(session, args.connections) {
-        wires.push(Line::open(&endpoint, credentials).await.map_err(|error| lost(&error))?);
+        wires.push(Line::open(&endpoint, credentials).await.map_err(lost)?);
     }
     let of = |at: u64| first + at * each..first + (at + 1) * each;
     let grants = wires.iter_mut().zip(0..).map(|(wire, at)| async move {
@@ -229,7 +117,7 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(grants).await.map_err(|error| lost(&error))?;
+    try_join_all(grants).await.map_err(lost)?;
     let before = cost::sample(&session.client).await;
     let began = tally.clock.monotonic();
     let tally = &tally;
@@ -244,7 +132,7 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(renewals).await.map_err(|error| lost(&error))?;
+    try_join_all(renewals).await.map_err(lost)?;
     let took = tally.clock.monotonic().saturating_sub(began);
     let after = cost::sample(&session.client).await;
     let revokes = wires.iter_mut().zip(0..).map(|(wire, at)| async move {
@@ -253,8 +141,8 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(revokes).await.map_err(|error| lost(&error))?;
-    tally.report("keep-alive", took, [&before, &after]).tell(session)
+    try_join_all(revokes).await.map_err(lost)?;
+    tally.report("keep-alive", took, &before, &after).tell(session)
 }
 
 /// Keys whose TTLs all end at one moment, and writers who must not notice.
@@ -273,7 +161,7 @@ async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> R
             loop {
                 let from = next.fetch_add(FILL_TXN_KEYS, Ordering::Relaxed);
                 if from >= args.leases {
-                    return Ok(());
+                    return Ok::<_, io::Error>(());
                 }
                 let left = end_ms.checked_sub(at_ms()).filter(|left| *left >= 1000);
                 let left =
@@ -285,7 +173,7 @@ async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> R
             }
         }
     });
-    try_join_all(writers).await.map_err(|error: io::Error| lost(&error))?;
+    try_join_all(writers).await.map_err(lost)?;
     let left = Duration::from_millis(end_ms.saturating_sub(at_ms()));
     note(&format!("{} leases were granted, they end in {left:.1?}", args.leases));
     tokio::time::sleep(left.saturating_sub(Duration::from_secs(1))).await;
@@ -311,12 +199,12 @@ async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> R
         looked
     };
     let (looked, wrote) = tokio::join!(looking, join_all(bystanders));
-    looked.map_err(|error| lost(&error))?;
-    wrote.into_iter().collect::<io::Result<()>>().map_err(|error| lost(&error))?;
+    looked.map_err(lost)?;
+    wrote.into_iter().collect::<io::Result<()>>().map_err(lost)?;
     let gone_ms = gone.load(Ordering::SeqCst);
     let after = cost::sample(&session.client).await;
     let took = Duration::from_millis(gone_ms.saturating_sub(end_ms) + 1000);
-    let mut report = tally.report("put beside an expiry", took, [&before, &after]);
+    let mut report = tally.report("put beside an expiry", took, &before, &after);
     report.gone_after_s = Some(Duration::from_millis(gone_ms.saturating_sub(end_ms)).as_secs_f64());
     report.tell(session)
 }
@@ -344,7 +232,7 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
     let value = "x".repeat(usize::try_from(args.value_size).unwrap_or(0));
     let prefix = format!("bench-replay/{:x}/", SystemEntropy.next_u64());
     // What was written before is not part of it, and may be compacted.
-    let stood = newest(&session.client).await.map_err(|error| lost(&error))?;
+    let stood = newest(&session.client).await.map_err(lost)?;
     let next = AtomicU64::new(0);
     let credentials = session.client.credentials();
     let writers = endpoints(session, args.connections).into_iter().map(|endpoint| {
@@ -358,15 +246,15 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
             Ok::<_, io::Error>(())
         }
     });
-    try_join_all(writers).await.map_err(|error| lost(&error))?;
+    try_join_all(writers).await.map_err(lost)?;
     let before = cost::sample(&session.client).await;
     let began = tally.clock.monotonic();
-    read(&session.client, &prefix, stood, args.revisions).await.map_err(|error| lost(&error))?;
+    read(&session.client, &prefix, stood, args.revisions).await.map_err(lost)?;
     let took = tally.clock.monotonic().saturating_sub(began);
     tally.note(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
     tally.operations.store(args.revisions, Ordering::Relaxed);
     let after = cost::sample(&session.client).await;
-    tally.report("replayed event", took, [&before, &after]).tell(session)
+    tally.report("replayed event", took, &before, &after).tell(session)
 }
 
 /// The newest revision of the store.

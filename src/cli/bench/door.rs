@@ -2,7 +2,7 @@
 //! own; or etcd's gRPC, where clients share a few HTTP/2 connections, as in etcd's own `benchmark`.
 
 use super::keys::Keyspace;
-use super::request::Requests;
+use super::request::{Ask, Requests};
 use super::wire::Wire;
 use crate::cli::args::BenchLoad;
 use crate::client::etcd::{Etcd, EtcdError, Login, Span, Write, range_end};
@@ -45,32 +45,6 @@ impl From<EtcdError> for Missed {
     fn from(error: EtcdError) -> Self {
         Self { lost: matches!(error, EtcdError::Unavailable { .. }), why: error.to_string() }
     }
-}
-
-/// One operation, by the numbers of its keys.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Ask<'a> {
-    Get {
-        key: u64,
-        stale: bool,
-    },
-    Put {
-        key: u64,
-    },
-    /// One transaction that puts all of these.
-    Txn {
-        keys: &'a [u64],
-    },
-    /// So many keys from this one on.
-    Range {
-        from: u64,
-        limit: u64,
-        stale: bool,
-    },
-    /// All keys of the key space.
-    Count {
-        stale: bool,
-    },
 }
 
 impl Reach {
@@ -149,11 +123,11 @@ async fn exchange(endpoint: &Endpoint, request: &[u8], wire: &mut Option<Wire>) 
         Some(connection) => connection,
         None => wire.insert(Wire::open(endpoint).await?),
     };
-    let (status, reusable) = connection.exchange(request).await?;
-    if !reusable {
+    let head = connection.exchange(request).await?;
+    if head.closes {
         *wire = None;
     }
-    Ok(status)
+    Ok(head.status)
 }
 
 async fn call(etcd: &Etcd, keys: &Keyspace, value: &Bytes, ask: Ask<'_>) -> Result<(), Missed> {

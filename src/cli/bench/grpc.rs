@@ -1,10 +1,12 @@
 //! `bench lock`, `lease` and `replay` through etcd's gRPC: the same runs as over REST, of a member or of an etcd.
 
-use super::coordinate::{REPLAY_KEYS, Tally, lost};
 use super::cost;
 use super::door;
+use super::keys::REPLAY_KEYS;
+use super::tally::Tally;
+use super::wire::lost;
 use crate::cli::args::{BenchLease, BenchLock, BenchReplay};
-use crate::cli::exit::{CliError, UNAVAILABLE};
+use crate::cli::exit::CliError;
 use crate::cli::session::Session;
 use crate::client::etcd::{Etcd, EtcdError, Renewals, Span, range_end};
 use crate::env::{Clock as _, Entropy as _, SystemEntropy};
@@ -16,13 +18,9 @@ use std::time::Duration;
 
 const LEASE_TTL_S: i64 = 600;
 
-fn failed(error: &EtcdError) -> CliError {
-    CliError::Failed { message: error.to_string(), hint: None, code: UNAVAILABLE }
-}
-
 async fn dial(session: &Session, count: u64) -> Result<Vec<Etcd>, CliError> {
     let (endpoints, credentials) = (session.client.endpoints(), session.client.credentials());
-    door::dial(endpoints, credentials, count).await.map_err(|message| lost(&std::io::Error::other(message)))
+    door::dial(endpoints, credentials, count).await.map_err(lost)
 }
 
 /// The first of so many ids that nobody else has.
@@ -59,10 +57,10 @@ pub(super) async fn lock(args: &BenchLock, session: &mut Session) -> Result<(), 
             etcd.revoke(lease).await
         }
     });
-    try_join_all(contenders).await.map_err(|error| failed(&error))?;
+    try_join_all(contenders).await.map_err(CliError::unavailable)?;
     let took = tally.clock.monotonic().saturating_sub(began);
     let after = cost::sample(&session.client).await;
-    tally.report("lock hand-over", took, [&before, &after]).tell(session)
+    tally.report("lock hand-over", took, &before, &after).tell(session)
 }
 
 pub(super) async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
@@ -77,7 +75,7 @@ pub(super) async fn keep_alive(args: &BenchLease, session: &mut Session) -> Resu
         }
         etcd.renewals(of(connection).next().unwrap_or(first)).await
     });
-    let mut streams: Vec<Renewals> = try_join_all(granted).await.map_err(|error| failed(&error))?;
+    let mut streams: Vec<Renewals> = try_join_all(granted).await.map_err(CliError::unavailable)?;
     let before = cost::sample(&session.client).await;
     let began = tally.clock.monotonic();
     let counted = &tally;
@@ -92,7 +90,7 @@ pub(super) async fn keep_alive(args: &BenchLease, session: &mut Session) -> Resu
         }
         Ok::<_, EtcdError>(())
     });
-    try_join_all(renewals).await.map_err(|error| failed(&error))?;
+    try_join_all(renewals).await.map_err(CliError::unavailable)?;
     let took = tally.clock.monotonic().saturating_sub(began);
     let after = cost::sample(&session.client).await;
     let revoked = connections.iter().zip(0..).map(|(etcd, connection)| async move {
@@ -101,8 +99,8 @@ pub(super) async fn keep_alive(args: &BenchLease, session: &mut Session) -> Resu
         }
         Ok::<_, EtcdError>(())
     });
-    try_join_all(revoked).await.map_err(|error| failed(&error))?;
-    tally.report("keep-alive", took, [&before, &after]).tell(session)
+    try_join_all(revoked).await.map_err(CliError::unavailable)?;
+    tally.report("keep-alive", took, &before, &after).tell(session)
 }
 
 pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<(), CliError> {
@@ -112,7 +110,7 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
     let endpoints = session.client.endpoints().len();
     let connections = dial(session, door::connections(None, endpoints).min(args.connections)).await?;
     let span = Span { key: Bytes::from(prefix.clone()), ..Span::default() };
-    let stood = connections[0].read(span).await.map_err(|error| failed(&error))?.revision;
+    let stood = connections[0].read(span).await.map_err(CliError::unavailable)?.revision;
     let next = AtomicU64::new(0);
     let writers = (0..args.connections).zip(connections.iter().cycle()).map(|(_, etcd)| {
         let (next, prefix, value) = (&next, &prefix, &value);
@@ -126,20 +124,20 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
             }
         }
     });
-    try_join_all(writers).await.map_err(|error| failed(&error))?;
+    try_join_all(writers).await.map_err(CliError::unavailable)?;
     let before = cost::sample(&session.client).await;
     let began = tally.clock.monotonic();
     let KeyRange { start, end } = KeyRange::prefix(prefix);
     let watched = connections[0].watch_range((start, range_end(end)), stood + 1).await;
-    let mut watched = watched.map_err(|error| failed(&error))?;
+    let mut watched = watched.map_err(CliError::unavailable)?;
     let mut seen = 0;
     while seen < args.revisions {
-        let events = watched.next().await.map_err(|error| failed(&error))?;
+        let events = watched.next().await.map_err(CliError::unavailable)?;
         seen += u64::try_from(events.len()).unwrap_or(0);
     }
     let took = tally.clock.monotonic().saturating_sub(began);
     tally.note(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
     tally.operations.store(args.revisions, Ordering::Relaxed);
     let after = cost::sample(&session.client).await;
-    tally.report("replayed event", took, [&before, &after]).tell(session)
+    tally.report("replayed event", took, &before, &after).tell(session)
 }

@@ -6,6 +6,11 @@ use bytes::Bytes;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// Keys in one request while the key space is filled.
+pub(super) const FILL_TXN_KEYS: u64 = 128;
+/// How many keys the history of `bench replay` has.
+pub(super) const REPLAY_KEYS: u64 = 1000;
+
 /// `count` keys of one length: a prefix and a number padded with zeros.
 #[derive(Debug)]
 pub(super) struct Keyspace {

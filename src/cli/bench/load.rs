@@ -1,11 +1,12 @@
 //! The loop of one client, and a phase of all of them.
 
-use super::door::{self, Ask, Door, Link, Missed, Reach};
+use super::door::{self, Door, Link, Missed, Reach};
 use super::keys::{Keyspace, Rng};
-use super::request::{self, Requests};
+use super::request::{self, Ask, Requests};
+use super::tally::{LATENCY_US_MAX, new_histogram, per_second};
 use super::wire::{self, Wire};
-use crate::cli::args::{BenchLoad, KeyOrder};
-use crate::cli::exit::{CliError, UNAVAILABLE};
+use crate::cli::args::{BenchLoad, BenchLoop, KeyOrder};
+use crate::cli::exit::CliError;
 use crate::cli::session::note;
 use crate::client::etcd::Etcd;
 use crate::client::{Client, Credentials, Endpoint};
@@ -21,9 +22,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Longer than any deadline of the server.
-const LATENCY_US_MAX: u64 = 120_000_000;
-const SIGNIFICANT_DIGITS: u8 = 3;
 const RECONNECT_AFTER: Duration = Duration::from_millis(50);
 const PROGRESS_EVERY: Duration = Duration::from_millis(250);
 const LINE_EVERY: Duration = Duration::from_secs(5);
@@ -48,6 +46,18 @@ pub(super) enum Mix {
     Count {
         stale: bool,
     },
+}
+
+impl From<&BenchLoop> for Mix {
+    fn from(command: &BenchLoop) -> Self {
+        match command {
+            BenchLoop::Put(put) => put.txn.map_or(Self::Put, |keys| Self::Txn { keys }),
+            BenchLoop::Get(get) => Self::Reads { percent: 100, stale: get.read.stale },
+            BenchLoop::Mixed(mixed) => Self::Reads { percent: mixed.reads, stale: mixed.read.stale },
+            BenchLoop::Range(range) => Self::Range { keys: range.limit, stale: range.read.stale },
+            BenchLoop::Count(count) => Self::Count { stale: count.read.stale },
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -106,21 +116,17 @@ impl Tally {
 
     pub(super) fn expect_some(&self) -> Result<(), CliError> {
         match (self.requests, self.errors.keys().next()) {
-            (0, Some(error)) => Err(failed(format!("no request succeeded: {error}"))),
+            (0, Some(error)) => Err(CliError::unavailable(format!("no request succeeded: {error}"))),
             _ => Ok(()),
         }
     }
 
     pub(super) fn expect_clean(&self, what: &str) -> Result<(), CliError> {
         match self.errors.iter().next() {
-            Some((error, count)) => Err(failed(format!("{what} failed {count} times: {error}"))),
+            Some((error, count)) => Err(CliError::unavailable(format!("{what} failed {count} times: {error}"))),
             None => Ok(()),
         }
     }
-}
-
-fn failed(message: String) -> CliError {
-    CliError::Failed { message, hint: None, code: UNAVAILABLE }
 }
 
 /// What the connections of a phase share.
@@ -156,8 +162,9 @@ impl Plan {
     async fn links(&self) -> Result<Vec<Link>, CliError> {
         let clients = self.reach.clients;
         if self.reach.door == Door::Grpc {
-            let dialled =
-                door::dial(&self.endpoints, &self.credentials, self.reach.connections).await.map_err(failed)?;
+            let dialled = door::dial(&self.endpoints, &self.credentials, self.reach.connections)
+                .await
+                .map_err(CliError::unavailable)?;
             let value = Bytes::copy_from_slice(self.value.as_bytes());
             let link = |etcd: &Etcd| Link::Grpc {
                 etcd: Box::new(etcd.clone()),
@@ -185,8 +192,7 @@ impl Plan {
             Until::Elapsed(duration) => (duration, u64::MAX),
             Until::Count(count) => (Duration::MAX, count),
         };
-        let histogram = Histogram::new_with_bounds(1, LATENCY_US_MAX, SIGNIFICANT_DIGITS)
-            .map_err(|error| CliError::other(format!("histogram: {error}")))?;
+        let histogram = new_histogram()?;
         let links = self.links().await?;
         let shared = Arc::new(Shared {
             clock: SystemClock::new(),
@@ -248,11 +254,6 @@ async fn watch(shared: &Shared, tasks: &TaskSet, label: &'static str, until: Unt
     if let Some(bar) = bar {
         bar.finish_and_clear();
     }
-}
-
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
-pub(super) fn per_second(count: u64, elapsed: Duration) -> f64 {
-    count as f64 / elapsed.as_secs_f64().max(1e-9)
 }
 
 /// What a client asks next; a transaction's keys are with the client.

@@ -14,28 +14,28 @@ mod keys;
 mod load;
 mod report;
 mod request;
+mod tally;
 mod watch;
 mod wire;
 
-use super::args::{BenchCommand, BenchLoad, BenchLoop};
+use super::args::{BenchCommand, BenchLoop};
 use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
 use crate::env::{Entropy as _, SystemEntropy};
 use door::Reach;
+use keys::FILL_TXN_KEYS;
 use load::{Mix, Phase, Plan, Until};
 use report::Report;
 use std::time::Duration;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);
-/// Keys in one request while the key space is filled.
-const FILL_TXN_KEYS: u64 = 128;
 
 pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), CliError> {
     session.no_curl("bench")?;
-    session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    session.mode.among(Mode::BASIC)?;
     let threads = match command {
-        BenchCommand::Loop(command) => options(command).threads,
+        BenchCommand::Loop(command) => command.load().threads,
         BenchCommand::Watch(args) => args.threads,
         BenchCommand::Lock(_) | BenchCommand::Lease(_) | BenchCommand::Replay(_) => 1,
     };
@@ -56,32 +56,9 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     session.close(outcome)
 }
 
-fn options(command: &BenchLoop) -> &BenchLoad {
-    match command {
-        BenchLoop::Put(put) => &put.load,
-        BenchLoop::Get(get) => &get.load,
-        BenchLoop::Mixed(mixed) => &mixed.load,
-        BenchLoop::Range(range) => &range.load,
-        BenchLoop::Count(count) => &count.load,
-    }
-}
-
-fn mix(command: &BenchLoop) -> Mix {
-    match command {
-        BenchLoop::Put(put) => match put.txn {
-            Some(keys) => Mix::Txn { keys },
-            None => Mix::Put,
-        },
-        BenchLoop::Get(get) => Mix::Reads { percent: 100, stale: get.read.stale },
-        BenchLoop::Mixed(mixed) => Mix::Reads { percent: mixed.reads, stale: mixed.read.stale },
-        BenchLoop::Range(range) => Mix::Range { keys: range.limit, stale: range.read.stale },
-        BenchLoop::Count(count) => Mix::Count { stale: count.read.stale },
-    }
-}
-
 async fn measure(command: &BenchLoop, session: &mut Session) -> Result<(), CliError> {
-    let load = options(command);
-    let mix = mix(command);
+    let load = command.load();
+    let mix = Mix::from(command);
     if let Mix::Range { keys, .. } = mix
         && keys >= load.key_space
     {
@@ -110,7 +87,7 @@ async fn measure(command: &BenchLoop, session: &mut Session) -> Result<(), CliEr
     let tally = plan.run(&Phase { mix, until, rate: load.rate, order: load.keys }, "measuring").await?;
     let after = cost::sample(&session.client).await;
     let reach = Reach::of(load, session.client.endpoints().len());
-    let report = Report::new(command, reach, &tally, [&before, &after]);
+    let report = Report::new(command, reach, &tally, &before, &after);
     match session.mode {
         Mode::Human => report.table(&mut session.out)?,
         _ => session.out.json(&report)?,

@@ -2,8 +2,8 @@
 
 use super::cost::Sample;
 use super::door::Reach;
-use super::load::{Tally, per_second};
-use super::{mix, options};
+use super::load::{Mix, Tally};
+use super::tally::{format_cost, format_latency, per_second};
 use crate::cli::args::BenchLoop;
 use crate::cli::exit::CliError;
 use crate::cli::output::Out;
@@ -53,8 +53,8 @@ struct Cost {
 }
 
 impl Report {
-    pub(super) fn new(command: &BenchLoop, reach: Reach, tally: &Tally, [before, after]: [&Sample; 2]) -> Self {
-        let load = options(command);
+    pub(super) fn new(command: &BenchLoop, reach: Reach, tally: &Tally, before: &Sample, after: &Sample) -> Self {
+        let load = command.load();
         let cost = |from: Option<f64>, to: Option<f64>| from.zip(to).map(|(from, to)| to - from);
         let per_op = |cpu_s: Option<f64>| {
             #[expect(clippy::cast_precision_loss, reason = "a mean for people")]
@@ -77,8 +77,8 @@ impl Report {
             key_bytes: load.key_size,
             value_bytes: load.value_size,
             key_space: load.key_space,
-            keys_per_request: match mix(command) {
-                super::load::Mix::Txn { keys } | super::load::Mix::Range { keys, .. } => Some(keys),
+            keys_per_request: match Mix::from(command) {
+                Mix::Txn { keys } | Mix::Range { keys, .. } => Some(keys),
                 _ => None,
             },
             seconds: tally.elapsed.as_secs_f64(),
@@ -101,13 +101,6 @@ impl Report {
     }
 
     pub(super) fn table(&self, out: &mut Out) -> Result<(), CliError> {
-        let micros = |us: u64| {
-            #[expect(clippy::cast_precision_loss, reason = "milliseconds for people")]
-            let ms = us as f64 / 1000.0;
-            format!("{ms:.2} ms")
-        };
-        let per_op = |cost: &Cost| cost.cpu_us_per_op.map_or("unknown".to_owned(), |us| format!("{us:.1} µs"));
-        let rss = self.server.rss_bytes.map_or("unknown".to_owned(), |bytes| format!("{:.1} MiB", bytes / 1_048_576.0));
         let header = [
             "OP",
             "CONNS",
@@ -131,15 +124,15 @@ impl Report {
             self.clients.to_string(),
             self.operations.to_string(),
             format!("{:.0}", self.ops_per_s),
-            micros(latency.p50),
-            micros(latency.p90),
-            micros(latency.p99),
-            micros(latency.p999),
-            micros(latency.max),
+            format_latency(latency.p50),
+            format_latency(latency.p90),
+            format_latency(latency.p99),
+            format_latency(latency.p999),
+            format_latency(latency.max),
             self.error_count.to_string(),
-            per_op(&self.server),
-            rss,
-            per_op(&self.client),
+            format_cost(self.server.cpu_us_per_op, 1.0, "µs"),
+            format_cost(self.server.rss_bytes, 1_048_576.0, "MiB"),
+            format_cost(self.client.cpu_us_per_op, 1.0, "µs"),
         ];
         out.table(&header, vec![row])?;
         for (error, count) in &self.errors {

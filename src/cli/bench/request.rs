@@ -2,13 +2,38 @@
 //!
 //! Keys are plain text (`keys` sees to that), so nothing is escaped.
 
-use super::door::Ask;
 use super::keys::Keyspace;
 use crate::client::etcd::range_end;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use std::io::Write as _;
 use std::sync::Arc;
+
+/// One operation, by the numbers of its keys.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Ask<'a> {
+    Get {
+        key: u64,
+        stale: bool,
+    },
+    Put {
+        key: u64,
+    },
+    /// One transaction that puts all of these.
+    Txn {
+        keys: &'a [u64],
+    },
+    /// So many keys from this one on.
+    Range {
+        from: u64,
+        limit: u64,
+        stale: bool,
+    },
+    /// All keys of the key space.
+    Count {
+        stale: bool,
+    },
+}
 
 /// Writes requests into buffers that are used again and again.
 #[derive(Debug)]

@@ -8,18 +8,16 @@
 use super::cost::{self, Sample};
 use super::door;
 use super::keys::Keyspace;
-use super::load::per_second;
+use super::tally::{Latency, Tally, format_cost, format_latency, per_second};
 use super::wire::{self, Wire};
 use crate::cli::args::BenchWatch;
-use crate::cli::exit::{CliError, UNAVAILABLE};
+use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Out};
 use crate::cli::session::{Session, note};
 use crate::client::Endpoint;
 use crate::client::etcd::{Etcd, Login};
-use crate::env::{Clock as _, SystemClock, TaskSet};
+use crate::env::{Clock as _, TaskSet};
 use bytes::Bytes;
-use hdrhistogram::Histogram;
-use parking_lot::Mutex;
 use serde::Serialize;
 use std::io::Write as _;
 use std::sync::Arc;
@@ -28,7 +26,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 
-const LATENCY_US_MAX: u64 = 120_000_000;
 /// Digits of the time at the beginning of a value.
 const STAMP_DIGITS: usize = 16;
 /// Streams, if nothing else is said; and over gRPC, with so many watches each.
@@ -42,11 +39,9 @@ const QUIET_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct Shared {
-    clock: SystemClock,
-    latency_us: Mutex<Histogram<u64>>,
+    deliveries: Tally,
     open: AtomicU64,
     broken: AtomicU64,
-    delivered: AtomicU64,
     /// A line of each request's head.
     authorization: String,
 }
@@ -76,24 +71,12 @@ struct Report {
     server_rss_bytes_per_stream: Option<f64>,
 }
 
-#[derive(Debug, Serialize)]
-struct Latency {
-    mean: f64,
-    p50: u64,
-    p99: u64,
-    max: u64,
-}
-
 pub(super) async fn measure(args: &BenchWatch, session: &mut Session) -> Result<(), CliError> {
     let keys = Arc::new(Keyspace::new(&args.key_prefix, args.key_size, args.key_space)?);
-    let latency_us = Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)
-        .map_err(|error| CliError::other(format!("histogram: {error}")))?;
     let shared = Arc::new(Shared {
-        clock: SystemClock::new(),
-        latency_us: Mutex::new(latency_us),
+        deliveries: Tally::new()?,
         open: AtomicU64::new(0),
         broken: AtomicU64::new(0),
-        delivered: AtomicU64::new(0),
         authorization: wire::authorization(session.client.credentials()),
     });
     let crowd = Crowd {
@@ -105,7 +88,7 @@ pub(super) async fn measure(args: &BenchWatch, session: &mut Session) -> Result<
         true => door::connections(args.connections, endpoints.len()).min(crowd.streams),
         false => 0,
     };
-    let dialled = door::dial(endpoints, session.client.credentials(), dialled).await.map_err(failed)?;
+    let dialled = door::dial(endpoints, session.client.credentials(), dialled).await.map_err(CliError::unavailable)?;
     let idle = cost::sample(&session.client).await;
     let tasks = TaskSet::new();
     let opening = Arc::new(Semaphore::new(OPENING_MAX));
@@ -130,27 +113,22 @@ pub(super) async fn measure(args: &BenchWatch, session: &mut Session) -> Result<
     let open = shared.open.load(Ordering::Relaxed);
     note(&format!("{open} streams are open"));
     let before = cost::sample(&session.client).await;
-    let began = shared.clock.monotonic();
-    let (writes, expected) = write(args, session, &keys, crowd.streams * crowd.each, &shared).await?;
-    let took = shared.clock.monotonic().saturating_sub(began);
-    settle(&shared, expected).await;
+    let began = shared.deliveries.clock.monotonic();
+    let counts = write(args, session, &keys, crowd, &shared).await?;
+    let took = shared.deliveries.clock.monotonic().saturating_sub(began);
+    settle(&shared, counts.expected).await;
     let after = cost::sample(&session.client).await;
     let broken = shared.broken.load(Ordering::Relaxed);
     tasks.stop(Duration::from_secs(5)).await;
-    let counts = Counts { crowd, keys: args.key_space, writes, expected, broken };
-    let report = Report::new(counts, &shared, took, [&idle, &before, &after]);
+    let report = Report::new(Counts { broken, ..counts }, &shared, took, &idle, &before, &after);
     match session.mode {
         Mode::Human => report.table(&mut session.out)?,
         _ => session.out.json(&report)?,
     }
     // Numbers of a run in which events are missing are no numbers.
-    let complete = broken == 0 && report.delivered == expected;
-    let message = format!("{} of {expected} events arrived, {broken} streams broke", report.delivered);
-    if complete { Ok(()) } else { Err(failed(message)) }
-}
-
-fn failed(message: String) -> CliError {
-    CliError::Failed { message, hint: None, code: UNAVAILABLE }
+    let complete = broken == 0 && report.delivered == report.expected;
+    let message = format!("{} of {} events arrived, {broken} streams broke", report.delivered, report.expected);
+    if complete { Ok(()) } else { Err(CliError::unavailable(message)) }
 }
 
 fn name(keys: &Keyspace, number: u64) -> String {
@@ -159,24 +137,25 @@ fn name(keys: &Keyspace, number: u64) -> String {
     String::from_utf8_lossy(&name).into_owned()
 }
 
-/// Writes at the asked rate; answers how many writes there were and how many events they make.
+/// Writes at the given rate, and counts the writes and the events that they must cause.
 async fn write(
     args: &BenchWatch,
     session: &Session,
     keys: &Keyspace,
-    watches: u64,
+    crowd: Crowd,
     shared: &Shared,
-) -> Result<(u64, u64), CliError> {
+) -> Result<Counts, CliError> {
+    let watches = crowd.streams * crowd.each;
     let mut writer = Writer::open(session, args.grpc).await?;
     let size = usize::try_from(args.value_size).unwrap_or(0).max(STAMP_DIGITS);
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(args.rate).unwrap_or(u32::MAX));
-    let began = shared.clock.monotonic();
+    let began = shared.deliveries.clock.monotonic();
     let (mut writes, mut expected) = (0, 0);
-    while shared.clock.monotonic().saturating_sub(began) < args.duration {
+    while shared.deliveries.clock.monotonic().saturating_sub(began) < args.duration {
         ticks.tick().await;
         let number = writes % args.key_space;
         let mut value = Vec::with_capacity(size);
-        let sent_us = shared.clock.monotonic().as_micros();
+        let sent_us = shared.deliveries.clock.monotonic().as_micros();
         // Writing to a Vec cannot fail.
         write!(value, "{sent_us:0STAMP_DIGITS$}").ok();
         value.resize(size, b'x');
@@ -185,7 +164,7 @@ async fn write(
         // Watches are dealt to keys in turn.
         expected += watches / args.key_space + u64::from(number < watches % args.key_space);
     }
-    Ok((writes, expected))
+    Ok(Counts { crowd, keys: args.key_space, writes, expected, broken: 0 })
 }
 
 enum Writer {
@@ -196,7 +175,7 @@ enum Writer {
 impl Writer {
     async fn open(session: &Session, grpc: bool) -> Result<Self, CliError> {
         let (endpoint, credentials) = (&session.client.endpoints()[0], session.client.credentials());
-        let lost = |error: &dyn std::fmt::Display| failed(format!("the writer's connection: {error}"));
+        let lost = |error: &dyn std::fmt::Display| CliError::unavailable(format!("the writer's connection: {error}"));
         if grpc {
             let (etcd, _) = Etcd::connect(vec![endpoint.clone()], Login::Shown(credentials.clone()))
                 .await
@@ -214,25 +193,26 @@ impl Writer {
                 let head = format!("PUT /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\n{authorization}");
                 let mut request = format!("{head}Content-Length: {size}\r\n\r\n").into_bytes();
                 request.extend_from_slice(&value);
-                match wire.exchange(&request).await {
-                    Ok((200..=299, _)) => Ok(()),
-                    Ok((status, _)) => Err(failed(format!("a write was answered {status}"))),
-                    Err(error) => Err(failed(format!("the writer's connection: {error}"))),
+                match wire.exchange(&request).await.map(|head| head.status) {
+                    Ok(200..=299) => Ok(()),
+                    Ok(status) => Err(CliError::unavailable(format!("a write was answered {status}"))),
+                    Err(error) => Err(CliError::unavailable(format!("the writer's connection: {error}"))),
                 }
             }
-            Self::Grpc(etcd) => {
-                etcd.put(keys.bytes(number), value.into()).await.map_err(|error| failed(format!("a write: {error}")))
-            }
+            Self::Grpc(etcd) => etcd
+                .put(keys.bytes(number), value.into())
+                .await
+                .map_err(|error| CliError::unavailable(format!("a write: {error}"))),
         }
     }
 }
 
 /// Waits until everything has arrived, or nothing does any more.
 async fn settle(shared: &Shared, expected: u64) {
-    let (mut seen, mut at) = (0, shared.clock.monotonic());
+    let (mut seen, mut at) = (0, shared.deliveries.clock.monotonic());
     loop {
-        let delivered = shared.delivered.load(Ordering::Relaxed);
-        let now = shared.clock.monotonic();
+        let delivered = shared.deliveries.operations.load(Ordering::Relaxed);
+        let now = shared.deliveries.clock.monotonic();
         if delivered != seen {
             (seen, at) = (delivered, now);
         }
@@ -265,12 +245,11 @@ async fn read_watches(etcd: &Etcd, keys: Vec<Bytes>, opening: &Semaphore, shared
     shared.open.fetch_add(1, Ordering::Relaxed);
     loop {
         let events = watches.next().await.ok()?;
-        let now_us = u64::try_from(shared.clock.monotonic().as_micros()).unwrap_or(u64::MAX);
+        let now_us = shared.deliveries.now_us();
         for event in &events {
             let sent_us = event.kv.as_ref().and_then(|kv| number(kv.value.get(..STAMP_DIGITS)?));
             if let Some(sent_us) = sent_us {
-                shared.delivered.fetch_add(1, Ordering::Relaxed);
-                shared.latency_us.lock().saturating_record(now_us.saturating_sub(sent_us));
+                shared.deliveries.note(now_us.saturating_sub(sent_us));
             }
         }
     }
@@ -299,14 +278,12 @@ async fn read(endpoint: &Endpoint, key: &str, opening: &Semaphore, shared: &Shar
     drop(turn);
     shared.open.fetch_add(1, Ordering::Relaxed);
     loop {
-        let now_us = u64::try_from(shared.clock.monotonic().as_micros()).unwrap_or(u64::MAX);
+        let now_us = shared.deliveries.now_us();
         let mut rest = &buffer[..];
         // Whole lines; the frames of chunks between them are no lines of JSON.
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
             if let Some(sent_us) = stamp(&rest[..end]) {
-                shared.delivered.fetch_add(1, Ordering::Relaxed);
-                // A latency beyond the histogram's range counts as its end.
-                shared.latency_us.lock().saturating_record(now_us.saturating_sub(sent_us));
+                shared.deliveries.note(now_us.saturating_sub(sent_us));
             }
             rest = &rest[end + 1..];
         }
@@ -337,10 +314,9 @@ struct Counts {
 
 impl Report {
     #[expect(clippy::cast_precision_loss, reason = "means for people")]
-    fn new(counts: Counts, shared: &Shared, took: Duration, [idle, before, after]: [&Sample; 3]) -> Self {
+    fn new(counts: Counts, shared: &Shared, took: Duration, idle: &Sample, before: &Sample, after: &Sample) -> Self {
         let Counts { crowd, keys, writes, expected, broken } = counts;
-        let latency = shared.latency_us.lock();
-        let delivered = shared.delivered.load(Ordering::Relaxed);
+        let delivered = shared.deliveries.operations.load(Ordering::Relaxed);
         let cpu = after.server_cpu_s.zip(before.server_cpu_s).map(|(after, before)| after - before);
         let grown = before.server_rss_bytes.zip(idle.server_rss_bytes).map(|(open, idle)| open - idle);
         Self {
@@ -353,12 +329,7 @@ impl Report {
             expected,
             delivered,
             delivered_per_s: per_second(delivered, took),
-            latency_us: Latency {
-                mean: latency.mean(),
-                p50: latency.value_at_quantile(0.5),
-                p99: latency.value_at_quantile(0.99),
-                max: latency.max(),
-            },
+            latency_us: shared.deliveries.latency(),
             server_cpu_s: cpu,
             server_cpu_us_per_event: cpu.filter(|_| delivered > 0).map(|cpu| cpu * 1e6 / delivered as f64),
             server_rss_bytes: after.server_rss_bytes,
@@ -367,11 +338,6 @@ impl Report {
     }
 
     fn table(&self, out: &mut Out) -> Result<(), CliError> {
-        let known = |value: Option<f64>, scale: f64, unit: &str| {
-            value.map_or("unknown".to_owned(), |value| format!("{:.1} {unit}", value / scale))
-        };
-        #[expect(clippy::cast_precision_loss, reason = "milliseconds for people")]
-        let micros = |us: u64| format!("{:.2} ms", us as f64 / 1000.0);
         let header = [
             "STREAMS",
             "WATCHES",
@@ -393,12 +359,12 @@ impl Report {
             format!("{:.0}", self.writes_per_s),
             self.delivered.to_string(),
             format!("{:.0}", self.delivered_per_s),
-            micros(self.latency_us.p50),
-            micros(self.latency_us.p99),
-            micros(self.latency_us.max),
-            known(self.server_cpu_us_per_event, 1.0, "µs"),
-            known(self.server_rss_bytes, 1_048_576.0, "MiB"),
-            known(self.server_rss_bytes_per_stream, 1024.0, "KiB"),
+            format_latency(self.latency_us.p50),
+            format_latency(self.latency_us.p99),
+            format_latency(self.latency_us.max),
+            format_cost(self.server_cpu_us_per_event, 1.0, "µs"),
+            format_cost(self.server_rss_bytes, 1_048_576.0, "MiB"),
+            format_cost(self.server_rss_bytes_per_stream, 1024.0, "KiB"),
         ];
         out.table(&header, vec![row])
     }

@@ -2,10 +2,13 @@
 //!
 //! It understands what a member may answer (a length or chunks) and refuses everything else.
 
+use crate::cli::exit::CliError;
 use crate::client::{Credentials, Endpoint};
 use crate::model::namespace::NAMESPACE_HEADER;
 use crate::net;
+use std::fmt::Display;
 use std::io;
+use std::ops::Range;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -24,12 +27,16 @@ pub(super) fn authorization(credentials: &Credentials) -> String {
     who.into_iter().chain(space).collect()
 }
 
+pub(super) fn lost(error: impl Display) -> CliError {
+    CliError::unavailable(format!("a connection: {error}"))
+}
+
 /// The head of an answer as far as it matters here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Head {
-    status: u16,
+pub(super) struct Head {
+    pub(super) status: u16,
     body: Body,
-    closes: bool,
+    pub(super) closes: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,23 +50,22 @@ impl Wire {
         Ok(Self { stream: endpoint.dial().await?, buffer: Vec::with_capacity(16 << 10) })
     }
 
-    /// Sends the bytes of a request and reads its whole answer; gives the status, and whether the
-    /// connection can be used again.
-    pub(super) async fn exchange(&mut self, request: &[u8]) -> io::Result<(u16, bool)> {
-        let (head, _, end) = self.answer(request).await?;
-        self.buffer.drain(..end);
-        Ok((head.status, !head.closes))
+    /// Sends the bytes of a request and reads its whole answer.
+    pub(super) async fn exchange(&mut self, request: &[u8]) -> io::Result<Head> {
+        let (head, body) = self.answer(request).await?;
+        self.buffer.drain(..body.end);
+        Ok(head)
     }
 
     /// The same, with the body of an answer that tells its length.
     pub(super) async fn ask(&mut self, request: &[u8]) -> io::Result<(u16, Vec<u8>)> {
-        let (head, from, end) = self.answer(request).await?;
-        let body = self.buffer.drain(..end).skip(from).collect();
+        let (head, body) = self.answer(request).await?;
+        let body = self.buffer.drain(..body.end).skip(body.start).collect();
         if head.body == Body::Chunked { Err(odd("an answer in chunks")) } else { Ok((head.status, body)) }
     }
 
     /// Reads a whole answer into the buffer: its head, and where its body begins and ends.
-    async fn answer(&mut self, request: &[u8]) -> io::Result<(Head, usize, usize)> {
+    async fn answer(&mut self, request: &[u8]) -> io::Result<(Head, Range<usize>)> {
         self.stream.write_all(request).await?;
         self.stream.flush().await?;
         let mut from = 0;
@@ -81,7 +87,7 @@ impl Wire {
         while self.buffer.len() < end {
             self.more().await?;
         }
-        Ok((head, head_end, end))
+        Ok((head, head_end..end))
     }
 
     /// Where the last chunk ends.
@@ -183,9 +189,9 @@ mod tests {
                 socket.read_to_end(&mut Vec::new()).unwrap();
             });
             let mut wire = Wire::open(&endpoint).await.unwrap();
-            assert_eq!(wire.exchange(b"ping").await.unwrap(), (200, true));
-            assert_eq!(wire.exchange(b"ping").await.unwrap(), (404, true));
-            assert_eq!(wire.exchange(b"ping").await.unwrap(), (201, false));
+            for expected in [(200, true), (404, true), (201, false)] {
+                assert_eq!(wire.exchange(b"ping").await.map(|head| (head.status, !head.closes)).unwrap(), expected);
+            }
             drop(wire);
             server.join().unwrap();
         }

@@ -9,7 +9,7 @@ const OPENAPI: &str = include_str!("../../../openapi.yaml");
 
 pub(in crate::cli) fn version(mode: Mode, out: &mut Out) -> Result<(), CliError> {
     let version = env!("CARGO_PKG_VERSION");
-    match mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value])? {
+    match mode.among(Mode::WITH_VALUE)? {
         Mode::Human => out.line(format!("tenure {version}"))?,
         Mode::Value => out.line(version)?,
         _ => out.json(&json!({ "tenure": version }))?,

@@ -1,11 +1,11 @@
 //! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
-use super::listing::{MODES, list, text};
-use crate::cli::account_args::{TokenAdd, TokenCommand};
+use super::listing::{list, text};
+use crate::cli::args::{TokenAdd, TokenCommand};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Method, Request, encode_component};
+use crate::cli::session::{Session, note};
+use crate::client::{Method, Request, duration_text, encode_component};
 use serde_json::{Value, json};
 
 pub(super) const USERS: &str = "/v1/users";
@@ -36,7 +36,7 @@ pub(in crate::cli) async fn token(session: &mut Session, command: &TokenCommand)
 }
 
 async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let mut token = json!({"name": add.name});
     match &add.holder {
         Some(user) => token["user"] = json!(user),
@@ -49,10 +49,7 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
         token["ttl"] = json!(duration_text(lasts));
     }
     let request = with_json(Method::Post, TOKENS, &token);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     warn_about_operator(session, &add.roles).await;
     if mode != Mode::Human {
         return session.out.json_as_sent(&answer.body);
@@ -74,11 +71,8 @@ pub(super) async fn send_and_print(
     request: &Request,
     describe: impl FnOnce(&Value) -> Vec<String>,
 ) -> Result<Option<Value>, CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(request)? {
-        return Ok(None);
-    }
-    let answer = session.send(request).await?;
+    let mode = session.mode.among(Mode::BASIC)?;
+    let Some(answer) = session.send_or_print(request).await? else { return Ok(None) };
     let found = answer.json()?;
     if mode == Mode::Human {
         describe(&found).iter().try_for_each(|line| session.out.line(line))?;

@@ -2,13 +2,13 @@
 
 use super::accounts::{at, send_and_print, with_json};
 use super::listing::{joined, text};
-use crate::cli::account_args::Login;
-use crate::cli::args::{Global, ResetRoot};
-use crate::cli::credentials::{list_readings, login as signed, new_login};
+use crate::cli::args::{Global, Login, ResetRoot};
+use crate::cli::credentials::{self, read_login, read_new_login};
 use crate::cli::exit::CliError;
 use crate::cli::logins;
-use crate::cli::session::{Session, block_on, duration_text, note};
-use crate::client::{Credentials, Error, Method, Request, oidc};
+use crate::cli::runtime::block_on;
+use crate::cli::session::{Session, note};
+use crate::client::{Credentials, Error, Method, Request, duration_text, oidc};
 use crate::node::rescue;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -22,8 +22,7 @@ const INSTEAD: &str = "--password-file FILE, or as NAME:PASSWORD";
 const FIRST_LOGIN: Duration = Duration::from_secs(12 * 3_600);
 
 pub(in crate::cli) fn reset_root(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
-    let (_, password) = signed(ROOT, global.password_file.as_deref(), "--password-file FILE")?;
-    let (password, _) = list_readings(password, ROOT, global.password_file.as_deref());
+    let password = read_login(ROOT, global.password_file.as_deref(), "--password-file FILE")?.password;
     block_on(async {
         let reset = rescue::reset_root(&args.data_dir, &password).await;
         reset.map_err(|error| {
@@ -75,7 +74,8 @@ pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
             None
         } else {
             let user = global.user.as_ref().map_or(ROOT, |user| &user.0);
-            let (name, password) = new_login(user, global.password_file.as_deref(), INSTEAD)?;
+            let credentials::Login { name, password, .. } =
+                read_new_login(user, global.password_file.as_deref(), INSTEAD)?;
             if name != ROOT {
                 return Err(CliError::Usage("the first user is root, who looks after the others".to_owned()));
             }
@@ -119,12 +119,12 @@ pub(in crate::cli) fn login(args: &Login, global: &Global) -> Result<(), CliErro
     }
     let user = args.login.as_ref().or(global.user.as_ref());
     let Some(user) = user else { return Err(CliError::Usage("say who logs in: tenure login NAME".to_owned())) };
-    let (name, password) = signed(&user.0, global.password_file.as_deref(), INSTEAD)?;
-    let (first, second) = list_readings(password, &user.0, global.password_file.as_deref());
+    let credentials::Login { name, password, untrimmed } =
+        read_login(&user.0, global.password_file.as_deref(), INSTEAD)?;
     block_on(async {
-        match (log_in(&mut session, &name, &first, args.lasts).await, second) {
-            (Err(CliError::Client(Error::Refused(problem))), Some(second)) if problem.status == 401 => {
-                log_in(&mut session, &name, &second, args.lasts).await
+        match (log_in(&mut session, &name, &password, args.lasts).await, untrimmed) {
+            (Err(CliError::Client(Error::Refused(problem))), Some(untrimmed)) if problem.status == 401 => {
+                log_in(&mut session, &name, &untrimmed, args.lasts).await
             }
             (outcome, _) => outcome,
         }

@@ -1,24 +1,23 @@
 //! `snapshot`: a verified download, what is done with the file without a server, and its way back.
 
 use super::transfer::{Target, upload_of};
-use crate::cli::args::{SnapshotInspect, SnapshotSave};
-use crate::cli::backup_args::RestoreTarget;
+use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Out};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Session, note};
 use crate::client::{Body, Method, Request};
 use crate::env::moment;
-use crate::node::restore::{LeftOut, Outcome, RestoreError, inspect as inspect_file, restore_file};
+use crate::node::config::parse;
+use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
 const DIGEST_BYTES: usize = 32;
 
 pub(in crate::cli) async fn save(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let mut request = Request::new(Method::Get, "/v1/snapshot").streaming();
     request.save_as = Some(args.file.clone());
     if session.prints_curl(&request)? {
@@ -83,7 +82,7 @@ impl Trailer {
 }
 
 pub(in crate::cli) fn inspect(args: &SnapshotInspect, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(MODES)?;
+    let mode = mode.among(Mode::BASIC)?;
     let report = inspect_file(&args.file).map_err(failed)?;
     if mode != Mode::Human {
         out.json(&json!({
@@ -129,7 +128,7 @@ pub(in crate::cli) async fn restore_running(
     shown: &str,
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = Request::new(Method::Post, "/v1/restore")
         .header("Content-Type", "application/octet-stream")
         .maybe("confirm", target.confirm.as_ref())
@@ -170,8 +169,8 @@ pub(in crate::cli) fn restore(
     mode: Mode,
     out: &mut Out,
 ) -> Result<(), CliError> {
-    let mode = mode.among(MODES)?;
-    let outcome = restore_file(file, data_dir, &target.to_plan()?).map_err(failed)?;
+    let mode = mode.among(Mode::BASIC)?;
+    let outcome = restore_file(file, data_dir, &plan_restore(target)?).map_err(failed)?;
     let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
     let before = source.moment.revision;
     let text = format!(
@@ -219,6 +218,31 @@ pub(super) fn failed(error: RestoreError) -> CliError {
         RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
     };
     CliError::Failed { message: error.to_string(), hint, code: crate::cli::exit::OTHER }
+}
+
+/// Checks the flags for a fresh data directory against each other.
+pub(super) fn plan_restore(target: &RestoreTarget) -> Result<Plan, CliError> {
+    let (flags, name) = (&target.etcdutl, &target.name);
+    let mut plan = Plan::new(name);
+    if let Some(members) = &flags.initial_cluster {
+        let wrong = |why: String| CliError::Usage(format!("--initial-cluster: {why}"));
+        plan.initial_cluster = parse::initial_cluster(members).map_err(wrong)?;
+        let own = plan.initial_cluster.iter().find(|(member, _)| member == name);
+        let (_, url) =
+            own.ok_or_else(|| wrong(format!("it has no member {name}; say with --name which one this is")))?;
+        if let Some(advertised) = flags.initial_advertise_peer_urls.as_ref().filter(|advertised| *advertised != url) {
+            return Err(wrong(format!(
+                "{name} has the URL {url}, but --initial-advertise-peer-urls says {advertised}"
+            )));
+        }
+    }
+    if flags.wal_dir.is_some() {
+        note("--wal-dir is ignored: the log is in the directory `wal` below --data-dir");
+    }
+    plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
+    plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
+    plan.bump_revision = flags.bump_revision.unwrap_or_default();
+    Ok(plan)
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
 const FOR_ALL: u32 = 0o644;
 const FOR_OWNER: u32 = 0o600;
 /// A list is made anew with each revocation; servers take an old one, too.
@@ -33,7 +32,7 @@ pub(in crate::cli) fn run(command: &CertCommand, mode: Mode, out: &mut Out) -> R
         CertCommand::Init(args) => init(&args.authority.dir, args.name.as_deref(), args.lasts),
         CertCommand::Issue(args) => issue(args),
         CertCommand::Revoke(args) => revoke(args),
-        CertCommand::Show(args) => show(args, mode.among(MODES)?, out),
+        CertCommand::Show(args) => show(args, mode.among(Mode::BASIC)?, out),
     }
 }
 

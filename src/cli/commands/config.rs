@@ -9,7 +9,6 @@ use crate::client::{Method, Request};
 use serde::Deserialize;
 use serde_json::json;
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
 const HEADER: [&str; 3] = ["SETTING", "VALUE", "SOURCE"];
 
 #[derive(Debug, Deserialize)]
@@ -37,7 +36,7 @@ pub(in crate::cli) fn check(args: &ConfigCheck, out: &mut Out) -> Result<(), Cli
 }
 
 pub(in crate::cli) fn show(flags: ServerFlags, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(MODES)?;
+    let mode = mode.among(Mode::BASIC)?;
     let checked = flags.layered()?.check()?;
     checked.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     match mode {
@@ -54,16 +53,8 @@ pub(in crate::cli) fn show(flags: ServerFlags, mode: Mode, out: &mut Out) -> Res
 }
 
 pub(in crate::cli) async fn show_running(session: &mut Session) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
     let request = Request::new(Method::Get, "/v1/config");
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
-    if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
-    }
-    let running: Running = answer.json()?;
+    let Some(running) = session.fetch_for_human::<Running>(&request).await? else { return Ok(()) };
     let row = |setting: RunningSetting| vec![setting.name, setting.value.unwrap_or_default(), setting.source];
     session.out.table(&HEADER, running.settings.into_iter().map(row).collect())
 }

@@ -5,12 +5,12 @@ mod mask;
 mod roster;
 mod template;
 
-use super::watch::Signals;
+use crate::cli::args::Discover;
 use crate::cli::exit::CliError;
 use crate::cli::instance::Instance;
 use crate::cli::output::{Mode, Out, shown};
-use crate::cli::service_args::Discover;
 use crate::cli::session::Session;
+use crate::cli::signals::{Signals, exit_code};
 use keep::Kept;
 use owo_colors::Style;
 use roster::{Roster, Services};
@@ -18,11 +18,7 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
-    let mode = session.mode.among(if args.watch {
-        &[Mode::Human, Mode::Json, Mode::Ndjson]
-    } else {
-        &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value]
-    })?;
+    let mode = session.mode.among(if args.watch { Mode::BASIC } else { Mode::WITH_VALUE })?;
     let requests = roster::requests(&args.services);
     if requests.iter().try_fold(false, |_, request| session.prints_curl(request))? {
         return Ok(());
@@ -30,7 +26,7 @@ pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> 
     let services = Services { client: &session.client, names: &args.services };
     let kept = args.template.as_deref().zip(args.to.as_deref()).map(|(template, file)| Kept { args, template, file });
     if args.watch || (kept.is_some() && !args.once) {
-        let mut signals = Signals::listen()?;
+        let mut signals = Signals::listen_for_stop()?;
         let (published, rosters) = watch::channel(None);
         return tokio::select! {
             refused = services.follow(&published) => match refused? {},
@@ -40,7 +36,7 @@ pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> 
                     None => tell(&mut session.out, mode, rosters).await,
                 }
             } => Err(error),
-            stop = signals.stop() => Err(stop.exit()),
+            stop = signals.next() => Err(CliError::Told(exit_code(stop))),
         };
     }
     let roster = services.list().await?;

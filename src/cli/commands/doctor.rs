@@ -9,9 +9,8 @@ mod look;
 pub(super) mod members;
 mod page;
 
-use super::listing::MODES;
+use crate::cli::args::Doctor;
 use crate::cli::exit::{self, CliError};
-use crate::cli::oncall_args::Doctor;
 use crate::cli::output::{Mode, laid_out};
 use crate::cli::session::Session;
 use finding::{Finding, Level};
@@ -23,7 +22,7 @@ const NEEDS: &str = "with authentication on, this takes a user of the cluster wi
                      --user NAME";
 
 pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     session.no_curl("a look at all members")?;
     let examined = Box::pin(examined(session)).await.map_err(|error| members::advised(error, NEEDS))?;
     let findings = judge::judge(&examined);

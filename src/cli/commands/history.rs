@@ -67,7 +67,7 @@ impl Item {
 }
 
 pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let base = Request::on_key(Method::Get, "/v1/history/", &args.key.0);
     // One more than shown tells what the last one changed.
     let wanted = if args.diff { args.limit.saturating_add(1) } else { args.limit };

@@ -34,7 +34,7 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
         }
         return Box::pin(super::etcd::import(session, urls, args)).await;
     }
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let mut request = Request::new(Method::Post, "/v1/import").header("Content-Type", NDJSON).streaming();
     if args.on_conflict != OnConflict::Overwrite {
         let name = args.on_conflict.to_possible_value();

@@ -3,46 +3,23 @@
 mod held;
 mod run;
 
-use super::write::{WRITE_MODES, tried, written};
+use super::write::{Summary, tried, written};
 use crate::cli::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, duration_text, repeatable};
-use crate::client::{BytesForm, Lines, Method, Request};
+use crate::cli::session::{Session, repeatable};
+use crate::client::{Lines, Method, Request, duration_text};
+use held::{LEASES, Lease, lease_path};
 pub(super) use held::{Loss, grant_request, held, hold_request, revoked};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
-
-const LEASES: &str = "/v1/leases";
 
 #[derive(Debug, Deserialize)]
 struct KeyTtl {
     ttl_ms: Option<u64>,
     remaining_ms: Option<u64>,
     lease: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Lease {
-    id: String,
-    name: Option<String>,
-    metadata: Option<Value>,
-    ttl_ms: u64,
-    remaining_ms: u64,
-    keys: Option<Vec<KeyName>>,
-}
-
-#[derive(Debug, Deserialize)]
-struct KeyName {
-    key: Option<String>,
-    key_base64: Option<String>,
-}
-
-impl KeyName {
-    fn shown(&self) -> String {
-        shown(&BytesForm { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.bytes())
-    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -61,7 +38,7 @@ fn time(ms: u64) -> String {
 }
 
 pub(in crate::cli) async fn ttl(session: &mut Session, args: &Ttl) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let on_key = |method| Request::on_key(method, "/v1/ttl/", &args.key.0);
     let request = match args.set {
         Some(ttl) => args.fence.guard(on_key(Method::Put).with("ttl", duration_text(ttl))),
@@ -70,10 +47,7 @@ pub(in crate::cli) async fn ttl(session: &mut Session, args: &Ttl) -> Result<(),
     };
     let is_tried = args.trial.dry_run && request.method != Method::Get;
     let request = request.flag("dry_run", is_tried);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     if is_tried {
         return tried(session, mode, &answer);
     }
@@ -81,9 +55,9 @@ pub(in crate::cli) async fn ttl(session: &mut Session, args: &Ttl) -> Result<(),
     written(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
         (Some(ttl_ms), Some(left_ms)) => {
             let lease = ttl.lease.map(|lease| format!(", lease {lease}")).unwrap_or_default();
-            (format!("{} left of {}{lease}", time(left_ms), time(ttl_ms)), left_ms.to_string())
+            Summary::new(format!("{} left of {}{lease}", time(left_ms), time(ttl_ms)), left_ms)
         }
-        _ => ("no TTL: it stays".to_owned(), "-1".to_owned()),
+        _ => Summary::new("no TTL: it stays", -1),
     })
 }
 
@@ -99,35 +73,21 @@ pub(in crate::cli) async fn lease(session: &mut Session, command: &LeaseCommand)
     }
 }
 
-/// The path of a lease, for ids that are hexadecimal: another is refused here, not sent somewhere else.
-fn path_of(id: &str, action: &str) -> Result<String, CliError> {
-    if id.is_empty() || id.len() > 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Err(CliError::Usage(format!(
-            "{} is no lease: an id has 1 to 16 hexadecimal digits",
-            shown(id.as_bytes())
-        )));
-    }
-    Ok(format!("{LEASES}/{id}{action}"))
-}
-
 async fn grant(session: &mut Session, args: &LeaseGrant) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let metadata = args.metadata.as_ref().map(|metadata| {
         let metadata = serde_json::from_str(metadata).ok().filter(Value::is_object);
         metadata.ok_or_else(|| CliError::Usage("--metadata is not a JSON object".to_owned()))
     });
     let request = grant_request(args.ttl, args.name.as_deref(), args.id.as_deref(), metadata.transpose()?);
     let request = args.fence.guard(repeatable(request, &args.retry));
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     // For people too just the id: it is what the next command wants.
-    written(session, mode, &answer, |lease: Lease| (lease.id.clone(), lease.id))
+    written(session, mode, &answer, |lease: Lease| Summary::new(&lease.id, &lease.id))
 }
 
 async fn ls(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value])?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let mut request = Request::new(Method::Get, LEASES).maybe("prefix", args.prefix.as_ref());
     if session.prints_curl(&request)? {
         return Ok(());
@@ -161,12 +121,9 @@ async fn ls(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
 }
 
 async fn get(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
-    let request = Request::new(Method::Get, path_of(&args.lease.id, "")?).flag("keys", args.keys);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let request = Request::new(Method::Get, lease_path(&args.lease.id, "")?).flag("keys", args.keys);
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     written(session, mode, &answer, |lease: Lease| {
         let mut text = format!("{} left of {}", time(lease.remaining_ms), time(lease.ttl_ms));
         if let Some(name) = &lease.name {
@@ -176,31 +133,25 @@ async fn get(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
             text += &format!("\nmetadata {}", shown(metadata.to_string().as_bytes()));
         }
         for key in lease.keys.iter().flatten() {
-            text += &format!("\nkey {}", key.shown());
+            text += &format!("\nkey {}", shown(&key.key_bytes()));
         }
-        (text, lease.remaining_ms.to_string())
+        Summary::new(text, lease.remaining_ms)
     })
 }
 
 async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
-    let request = Request::new(Method::Post, path_of(&args.id, "/keepalive")?);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
-    written(session, mode, &answer, |kept: Kept| (format!("{} left", time(kept.ttl_ms)), kept.ttl_ms.to_string()))
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let request = Request::new(Method::Post, lease_path(&args.id, "/keepalive")?);
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    written(session, mode, &answer, |kept: Kept| Summary::new(format!("{} left", time(kept.ttl_ms)), kept.ttl_ms))
 }
 
 async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
-    let request = args.fence.guard(Request::new(Method::Delete, path_of(&args.lease.id, "")?));
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let request = args.fence.guard(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     written(session, mode, &answer, |done: Revoked| {
-        (format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted.to_string())
+        Summary::new(format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted)
     })
 }
 
@@ -208,15 +159,13 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
 async fn hold(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
     let mode = session.mode.among(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();
-    path_of(id, "")?;
+    lease_path(id, "")?;
     let request = hold_request(id, args.every, args.keep);
     if session.prints_curl(&request)? {
         return Ok(());
     }
     let mut lines = Lines::new(session.open_stream(&request).await?);
-    let ended = |why: &str, code| {
-        Err(CliError::Failed { message: format!("lease {id} is no longer held: {why}"), hint: None, code })
-    };
+    let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
     while let Some(line) = lines.next().await? {
         let held: held::Line =
             serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;

@@ -6,8 +6,6 @@ use crate::cli::session::Session;
 use crate::client::{Method, Request};
 use serde_json::Value;
 
-pub(super) const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
-
 /// Asks for the list that the answer has as `name`, and writes a row for each item.
 pub(super) async fn list(
     session: &mut Session,
@@ -26,11 +24,8 @@ pub(super) async fn list_answer(
     columns: &[&str],
     row: impl Fn(&Value) -> Vec<String>,
 ) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(request)? {
-        return Ok(());
-    }
-    let answer = session.send(request).await?;
+    let mode = session.mode.among(Mode::BASIC)?;
+    let Some(answer) = session.send_or_print(request).await? else { return Ok(()) };
     if mode == Mode::Json {
         return session.out.json_as_sent(&answer.body);
     }

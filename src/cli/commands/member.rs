@@ -2,19 +2,14 @@
 
 mod replace;
 
-use super::listing::{MODES, list, text};
+use super::listing::{list, text};
 use crate::cli::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Method, Request, quote};
+use crate::cli::session::{Session, note};
+use crate::client::{Method, Request, duration_text, quote};
+use replace::{AS_SERVICE, CHANGE, MEMBERS};
 use serde_json::Value;
-use std::time::Duration;
-
-const MEMBERS: &str = "/v1/cluster/members";
-const AS_SERVICE: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
-/// What the change itself may take, besides the wait for the learner.
-const CHANGE: Duration = Duration::from_secs(10);
 
 pub(in crate::cli) async fn member(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
     match command {
@@ -24,7 +19,7 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
                 .with("name", name)
                 .with("peer_url", peer_url)
                 .maybe("client_url", client_url.as_ref());
-            let Some(added) = changed(session, request).await? else { return Ok(()) };
+            let Some(added) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
             session.out.line(format!("added {name} as a learner; on its host run"))?;
             session.out.line(format!("  {}", text(&added["join"])))?;
             note(AS_SERVICE);
@@ -36,14 +31,14 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
                 .with("wait", duration_text(promote.wait))
                 .maybe("max_lag", promote.max_lag)
                 .waiting(promote.wait + CHANGE);
-            if changed(session, request).await?.is_some() {
+            if session.fetch_for_human::<Value>(&request).await?.is_some() {
                 session.out.line(format!("{} votes", promote.member))?;
             }
             Ok(())
         }
         MemberCommand::Remove(remove) => {
             let request = Request::on_name(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
-            if changed(session, request).await?.is_some() {
+            if session.fetch_for_human::<Value>(&request).await?.is_some() {
                 session.out.line(format!("{} is no member any more", remove.member))?;
             }
             Ok(())
@@ -55,15 +50,12 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
 pub(in crate::cli) async fn leader(session: &mut Session, command: Option<&LeaderCommand>) -> Result<(), CliError> {
     if let Some(LeaderCommand::Move { to }) = command {
         let request = Request::new(Method::Post, "/v1/cluster/leader").maybe("to", to.as_ref());
-        let Some(moved) = changed(session, request).await? else { return Ok(()) };
+        let Some(moved) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
         return session.out.line(format!("{} leads", text(&moved["leader"])));
     }
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/cluster");
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     let cluster: Value = answer.json()?;
     let leader = cluster["leader"].as_str();
     match (mode, leader) {
@@ -77,18 +69,4 @@ async fn members(session: &mut Session) -> Result<(), CliError> {
     let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
     let row = |member: &Value| names.map(|name| text(&member[name])).to_vec();
     list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row).await
-}
-
-/// Sends a change. Its answer, if there is more to say than the document, which was written then.
-async fn changed(session: &mut Session, request: Request) -> Result<Option<Value>, CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(&request)? {
-        return Ok(None);
-    }
-    let answer = session.send(&request).await?;
-    if mode != Mode::Human {
-        session.out.json_as_sent(&answer.body)?;
-        return Ok(None);
-    }
-    Ok(Some(answer.json()?))
 }

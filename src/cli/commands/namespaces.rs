@@ -1,12 +1,11 @@
 //! `namespace`: which there are, and what they may have.
 
 use super::accounts::{at, change, with_json};
-use super::listing::{MODES, joined, list, text};
+use super::listing::{joined, list, text};
+use crate::cli::args::{NamespaceCommand, NamespaceSet};
 use crate::cli::exit::{CONDITION_FAILED, CliError};
-use crate::cli::namespace_args::{NamespaceCommand, NamespaceSet};
-use crate::cli::output::Mode;
-use crate::cli::session::{Session, duration_text};
-use crate::client::{Method, Request};
+use crate::cli::session::Session;
+use crate::client::{Method, Request, duration_text};
 use serde_json::{Value, json};
 
 const NAMESPACES: &str = "/v1/namespaces";
@@ -87,15 +86,7 @@ pub(in crate::cli) async fn namespace(session: &mut Session, command: &Namespace
 }
 
 async fn show(session: &mut Session, request: &Request) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(request)? {
-        return Ok(());
-    }
-    let answer = session.send(request).await?;
-    if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
-    }
-    let found: Value = answer.json()?;
+    let Some(found) = session.fetch_for_human::<Value>(request).await? else { return Ok(()) };
     let names = ["name", "revision", "keys", "bytes", "leases", "history", "hosts"];
     names.iter().zip(row(&found)).try_for_each(|(name, value)| session.out.line(format!("{name:<10} {value}")))
 }

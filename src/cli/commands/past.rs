@@ -1,10 +1,10 @@
 //! `log`, `diff`, `revert` and `undelete`.
 
 use super::history::diff as line_diff;
-use super::write::{WRITE_MODES, can_ask, confirmed, written};
+use super::write::{Summary, can_ask, confirmed, written};
+use crate::cli::args::{Below, Diff, Log, Revert, Undelete};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, shown};
-use crate::cli::past_args::{Below, Diff, Log, Revert, Undelete};
 use crate::cli::session::{Session, note, repeatable};
 use crate::client::{BytesForm, Method, Request};
 use owo_colors::Style;
@@ -125,7 +125,7 @@ fn on(request: Request, below: &Below) -> Request {
 }
 
 pub(in crate::cli) async fn log(session: &mut Session, args: &Log) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = on(Request::new(Method::Get, "/v1/log"), &args.below).maybe("before", args.before.as_ref());
     let mut request = request.with("limit", args.limit.min(PAGE_MAX).to_string());
     if session.prints_curl(&request)? {
@@ -158,7 +158,7 @@ pub(in crate::cli) async fn log(session: &mut Session, args: &Log) -> Result<(),
 }
 
 pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = on(Request::new(Method::Get, "/v1/diff"), &args.below);
     let request = request.with("from", args.from.to_string()).maybe("to", args.to.as_ref());
     let mut request = request.flag("keys_only", args.keys);
@@ -212,7 +212,7 @@ fn difference(session: &mut Session, item: &Value, keys_only: bool) -> Result<()
 }
 
 pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     if args.below.path.is_none() && args.below.prefix.is_none() && !args.all {
         return Err(CliError::Usage("give a key, a directory like app/, --prefix, or --all".to_owned()));
     }
@@ -252,7 +252,7 @@ pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Resu
     let answer = session.send(&request).await?;
     written(session, mode, &answer, |done: Done| {
         let said = format!("wrote {} and deleted {}, revision {}", done.written, keys(done.deleted), done.revision);
-        (said, done.revision.to_string())
+        Summary::new(said, done.revision)
     })
 }
 
@@ -262,7 +262,7 @@ struct Newest {
 }
 
 pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     session.no_curl("undelete")?;
     let request = Request::on_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);
     let newest: Newest = session.send(&request).await?.json()?;
@@ -278,6 +278,6 @@ pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> 
     let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());
     let answer = session.send(&args.fence.guard(request)).await?;
     written(session, mode, &answer, |done: Done| {
-        (format!("{key} is back, revision {}", done.revision), done.revision.to_string())
+        Summary::new(format!("{key} is back, revision {}", done.revision), done.revision)
     })
 }

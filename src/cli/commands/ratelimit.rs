@@ -1,11 +1,11 @@
 //! `tenure ratelimit`: takes permits, looks, or resets; a refusal is exit code 5, like a lock that is held.
 
-use super::super::args::Ratelimit;
-use super::super::exit::CliError;
-use super::super::output::Mode;
-use super::super::session::{Session, duration_text, repeatable};
-use super::write::written;
-use crate::client::{Method, Request};
+use super::write::{Summary, written};
+use crate::cli::args::Ratelimit;
+use crate::cli::exit::CliError;
+use crate::cli::output::Mode;
+use crate::cli::session::{Session, repeatable};
+use crate::client::{Method, Request, duration_text};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -20,10 +20,8 @@ struct Reset {
     deleted: u64,
 }
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value];
-
 pub(in crate::cli) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let method = match (args.peek, args.reset) {
         (true, _) => Method::Get,
         (_, true) => Method::Delete,
@@ -38,17 +36,14 @@ pub(in crate::cli) async fn ratelimit(session: &mut Session, args: &Ratelimit) -
         .flag("strict", takes);
     let request = repeatable(request, &args.retry);
     let request = if args.peek { request } else { args.fence.guard(request) };
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     if args.reset {
-        let say = |reset: Reset| if reset.deleted == 0 { "was full" } else { "is full again" }.to_owned();
-        return written(session, mode, &answer, |reset: Reset| (say(reset), String::new()));
+        let say = |reset: Reset| if reset.deleted == 0 { "was full" } else { "is full again" };
+        return written(session, mode, &answer, |reset: Reset| Summary::new(say(reset), ""));
     }
     written(session, mode, &answer, |state: State| {
         let verdict = if state.allowed { "allowed" } else { "not allowed" };
         let wait = if state.allowed { String::new() } else { format!(", again in {} ms", state.retry_after_ms) };
-        (format!("{verdict}, {} left{wait}", state.remaining), state.remaining.to_string())
+        Summary::new(format!("{verdict}, {} left{wait}", state.remaining), state.remaining)
     })
 }

@@ -7,8 +7,8 @@ use crate::cli::args::{Get, Ls, ReadFrom};
 use crate::cli::exit::{CliError, NOT_FOUND};
 use crate::cli::output::{Mode, shown};
 use crate::cli::render::{self, Pair};
-use crate::cli::session::{Session, duration_text, note, reading};
-use crate::client::{Answer, Client, Entry, Error, Follow, Followed, Kind, Method, Request, quote};
+use crate::cli::session::{Session, note, reading};
+use crate::client::{Answer, Client, Entry, Error, Follow, Followed, Kind, Method, Request, duration_text, quote};
 use crate::env::host_time;
 use crate::model::limits::WAIT_MAX_MS;
 use owo_colors::Style;
@@ -28,8 +28,6 @@ struct Document<'a> {
 
 const KV: &str = "/v1/kv/";
 const RANGE: &str = "/v1/kv";
-/// Clears a terminal and goes to its top.
-const CLEAR: &[u8] = b"\x1b[H\x1b[2J";
 const REDRAW_AFTER: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_millis(200);
 /// How long after the end of a wait its answer may take.
@@ -184,7 +182,7 @@ fn rendered(session: &mut Session, pairs: &[Pair], prefix: &[u8]) -> Result<(), 
 }
 
 pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value])?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let wants_values = matches!(mode, Mode::Json | Mode::Ndjson) && !args.keys;
     let mut request = reading(Request::new(Method::Get, RANGE).with("prefix", prefix), &args.read)
@@ -205,7 +203,7 @@ pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), C
     loop {
         let redraws = session.out.is_terminal();
         if redraws {
-            session.out.bytes(CLEAR)?;
+            session.out.clear_screen()?;
         }
         let revision = listed(session, args, mode, request.clone()).await?;
         session.out.flush()?;

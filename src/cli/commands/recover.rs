@@ -10,10 +10,8 @@ use crate::node::recover::recover_member;
 use crate::node::restore::{Outcome, Plan, RestoreError};
 use serde_json::json;
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
-
 pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(MODES)?;
+    let mode = mode.among(Mode::BASIC)?;
     let mut plan = Plan::new(&args.name);
     plan.keep_leases = args.keep_leases;
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(|error| {

@@ -10,12 +10,12 @@ mod process;
 use super::claims::{host_name, sleep_until};
 use super::lease::{Loss, grant_request, held, hold_request, revoked};
 use super::may_pass;
-use crate::cli::exit::{CliError, HELD, SIGNALLED};
+use crate::cli::args::Register;
+use crate::cli::exit::{CliError, HELD};
 use crate::cli::guard::{End, Guarded, WITHOUT_END, told_apart};
 use crate::cli::instance::Instance;
-use crate::cli::service_args::Register;
 use crate::cli::session::{Session, note};
-use crate::cli::signals::{Signals, number, typed};
+use crate::cli::signals::{Signals, exit_code, typed};
 use crate::client::{Body, Client, Entry, Error, Kind, Method, Request};
 use crate::env::host_time;
 use check::{Check, Health};
@@ -53,7 +53,7 @@ async fn registered(registration: &mut Registration<'_>, check: Option<&Check>) 
     let mut signals = Signals::listen()?;
     let here = tokio::select! {
         here = registration.enter(check.is_some()) => here?,
-        signal = signals.next() => return Err(CliError::Told(SIGNALLED + number(signal))),
+        signal = signals.next() => return Err(CliError::Told(exit_code(signal))),
     };
     let (health, watched) = watch::channel(if check.is_some() { Health::Starting } else { Health::Passing });
     let mut command = None;
@@ -83,7 +83,7 @@ async fn registered(registration: &mut Registration<'_>, check: Option<&Check>) 
             never = &mut checked => match never {},
             () = due => held_back.take().map(|(signal, _)| signal),
             signal = signals.next() => {
-                let Some(_) = &command else { return Err(CliError::Told(SIGNALLED + number(signal))) };
+                let Some(_) = &command else { return Err(CliError::Told(exit_code(signal))) };
                 let ends = [Signal::TERM, Signal::INT, Signal::QUIT].contains(&signal);
                 if ends {
                     health.send_replace(Health::Leaving);

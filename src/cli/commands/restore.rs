@@ -1,9 +1,8 @@
 //! `restore` and `backup`: what members keep at `--backup-to`, and its way back.
 
-use super::backup::{failed, print_outcome, restore_running};
+use super::backup::{failed, plan_restore, print_outcome, restore_running};
 use super::restore_keys::{self, Done};
-use crate::cli::args::Global;
-use crate::cli::backup_args::{Backups, Restore, cluster_id};
+use crate::cli::args::{Backups, Global, Restore, cluster_id};
 use crate::cli::exit::{CliError, OTHER};
 use crate::cli::output::{Mode, Out};
 use crate::cli::session::{Session, note};
@@ -15,8 +14,6 @@ use crate::node::backups::{
 };
 use crate::node::restore::Outcome;
 use serde_json::{Value, json};
-
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
 
 /// What can be built from one image.
 struct Line {
@@ -30,7 +27,7 @@ struct Line {
 }
 
 pub(in crate::cli) async fn status(backups: &Backups, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(MODES)?;
+    let mode = mode.among(Mode::BASIC)?;
     let (place, found) = catalogs(&backups.from).await.map_err(failed)?;
     if found.is_empty() {
         return Err(CliError::Failed {
@@ -153,9 +150,9 @@ async fn fetch_cluster_id(global: &Global) -> Option<u64> {
 
 /// Into a fresh data directory.
 pub(in crate::cli) async fn restore(args: &Restore, global: &Global, out: &mut Out) -> Result<(), CliError> {
-    let mode = global.output.unwrap_or_default().among(MODES)?;
+    let mode = global.output.unwrap_or_default().among(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is missing".to_owned())) };
-    let (plan, wanted) = (args.target.to_plan()?, choose_backup(args, global).await?);
+    let (plan, wanted) = (plan_restore(&args.target)?, choose_backup(args, global).await?);
     let outcome = restore_backup(&wanted, dir, plan, &TaskSet::new()).await.map_err(failed)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
     let (time, before) = (moment(source.moment.at_ms), source.moment.revision);
@@ -173,7 +170,7 @@ pub(in crate::cli) async fn restore_to_cluster(
     global: &Global,
 ) -> Result<(), CliError> {
     session.no_curl("a restore that is built first")?;
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let (dir, tasks) = (std::env::temp_dir().join(format!("tenure-restore-{}", std::process::id())), TaskSet::new());
     let _gone = Gone(dir.clone());
     let wanted = choose_backup(args, global).await?;

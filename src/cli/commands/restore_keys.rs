@@ -5,7 +5,7 @@
 
 use crate::cli::exit::{CONDITION_FAILED, CliError};
 use crate::cli::session::Session;
-use crate::client::{Body, Entry, Lines, Method, Request, form_of};
+use crate::client::{Entry, Lines, Method, Request, form_of};
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use serde_json::{Map, Value, json};
@@ -37,8 +37,14 @@ async fn present(session: &mut Session, prefix: &[u8]) -> Result<BTreeMap<Vec<u8
     Ok(entries)
 }
 
-/// The compare and the operation that make one key what it was; `None` if it is that.
-fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<(Value, Value)> {
+/// The part of a transaction that restores one key.
+struct Change {
+    compare: Value,
+    op: Value,
+}
+
+/// Returns `None` if the key is as it was.
+fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<Change> {
     let is_same = |before: &Entry, after: &KeyValue| {
         before.value_bytes() == after.value && before.content_type == after.content_type
     };
@@ -58,7 +64,7 @@ fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Optio
         }
         (_, None) => json!({ "delete": keyed(key) }),
     };
-    Some((compare.into(), op))
+    Some(Change { compare: compare.into(), op })
 }
 
 pub(super) async fn restore(session: &mut Session, prefix: &[u8], then: Vec<KeyValue>) -> Result<Done, CliError> {
@@ -78,9 +84,9 @@ pub(super) async fn restore(session: &mut Session, prefix: &[u8], then: Vec<KeyV
         changes.push(change);
     }
     for part in changes.chunks(TXN_OPS_MAX) {
-        let (compares, ops): (Vec<&Value>, Vec<&Value>) = part.iter().map(|(compare, op)| (compare, op)).unzip();
-        let body = Body::Inline(json!({ "if": compares, "then": ops }).to_string().into());
-        let request = Request::new(Method::Post, "/v1/txn").header("Content-Type", "application/json").body(body);
+        let (compares, ops): (Vec<&Value>, Vec<&Value>) =
+            part.iter().map(|change| (&change.compare, &change.op)).unzip();
+        let request = Request::new(Method::Post, "/v1/txn").json(&json!({ "if": compares, "then": ops }));
         let answer: Value = session.send(&request).await?.json()?;
         if answer["succeeded"] != true {
             return Err(CliError::Failed {

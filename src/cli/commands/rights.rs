@@ -7,7 +7,7 @@ use super::auth::WHOAMI;
 use super::listing::{joined, list_answer, text};
 use super::rules::{describe_rights, parse_keys};
 use super::users::on_user;
-use crate::cli::account_args::{Action, Can};
+use crate::cli::args::{Action, Can};
 use crate::cli::exit::{CliError, DENIED};
 use crate::cli::session::Session;
 use crate::client::{Method, Request};

@@ -5,7 +5,7 @@
 use super::accounts::{ROLES, USERS, change, look_up, send_and_print};
 use super::listing::{items, joined, list, text};
 use super::rules::{describe_rights, describe_rule, parse_options, split_actions, write_option};
-use crate::cli::account_args::{RoleCommand, RoleSet};
+use crate::cli::args::{RoleCommand, RoleSet};
 use crate::cli::exit::CliError;
 use crate::cli::session::{Session, note};
 use crate::client::{Method, Request, quote};

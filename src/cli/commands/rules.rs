@@ -3,7 +3,7 @@
 //! Invariant: the option that `write_option` returns grants exactly that rule again. It must not send requests.
 
 use super::listing::{items, joined, text};
-use crate::cli::account_args::RoleSet;
+use crate::cli::args::RoleSet;
 use crate::client::quote;
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};

@@ -3,20 +3,15 @@
 use crate::cli::args::{Compact, Hash, Status};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Answer, Endpoint, Error, Method, Request};
+use crate::cli::session::{Session, note};
+use crate::client::{Answer, Endpoint, Error, Method, Request, duration_text};
 use indicatif::HumanBytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson];
-/// Clears a terminal and goes to its top.
-const CLEAR: &[u8] = b"\x1b[H\x1b[2J";
-
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-#[derive(Default)]
 struct Facts {
     name: String,
     version: String,
@@ -45,23 +40,29 @@ struct Certificate {
     not_after: String,
 }
 
+/// One endpoint's answer, or why there is none.
+struct Reply {
+    endpoint: Endpoint,
+    answer: Result<Answer, Error>,
+}
+
 /// Asks every endpoint the same; each answers for itself.
-async fn ask_each(session: &Session, request: &Request) -> Vec<(Endpoint, Result<Answer, Error>)> {
+async fn ask_each(session: &Session, request: &Request) -> Vec<Reply> {
     let mut answers = Vec::new();
     for endpoint in session.client.endpoints() {
-        answers.push((endpoint.clone(), session.client.send_to(endpoint, request).await));
+        answers.push(Reply { endpoint: endpoint.clone(), answer: session.client.send_to(endpoint, request).await });
     }
     answers
 }
 
 /// The first failure is the command's, after everything that could be told was told.
-fn first_failure(answers: Vec<(Endpoint, Result<Answer, Error>)>) -> Result<(), CliError> {
-    let failed = answers.into_iter().find_map(|(_, answer)| answer.err());
+fn first_failure(answers: Vec<Reply>) -> Result<(), CliError> {
+    let failed = answers.into_iter().find_map(|reply| reply.answer.err());
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
 
 pub(in crate::cli) async fn status(session: &mut Session, args: &Status) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/status");
     if session.prints_curl(&request)? {
         return Ok(());
@@ -69,7 +70,7 @@ pub(in crate::cli) async fn status(session: &mut Session, args: &Status) -> Resu
     loop {
         let answers = ask_each(session, &request).await;
         if args.watch.is_some() && session.out.is_terminal() {
-            session.out.bytes(CLEAR)?;
+            session.out.clear_screen()?;
         }
         match mode {
             Mode::Human => status_table(session, &answers)?,
@@ -85,9 +86,9 @@ pub(in crate::cli) async fn status(session: &mut Session, args: &Status) -> Resu
     }
 }
 
-fn status_table(session: &mut Session, answers: &[(Endpoint, Result<Answer, Error>)]) -> Result<(), CliError> {
+fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
     let (mut rows, mut certificates, mut failures) = (Vec::new(), Vec::new(), Vec::new());
-    for (endpoint, answer) in answers {
+    for Reply { endpoint, answer } in answers {
         let Ok(answer) = answer else { continue };
         let facts: Facts = answer.json()?;
         if !facts.missing.is_empty() {
@@ -135,7 +136,7 @@ fn status_table(session: &mut Session, answers: &[(Endpoint, Result<Answer, Erro
     certificates.iter().try_for_each(|line| session.out.line(line))?;
     failures.iter().for_each(|line| note(line));
     // A single failure is told as the command's error.
-    for (_, answer) in answers.iter().filter(|_| answers.len() > 1) {
+    for Reply { answer, .. } in answers.iter().filter(|_| answers.len() > 1) {
         if let Err(error) = answer {
             note(&error.to_string());
         }
@@ -144,12 +145,12 @@ fn status_table(session: &mut Session, answers: &[(Endpoint, Result<Answer, Erro
 }
 
 /// One document for a single endpoint, a list for several; NDJSON has a line for each.
-fn documents(session: &mut Session, mode: Mode, answers: &[(Endpoint, Result<Answer, Error>)]) -> Result<(), CliError> {
-    if let ([(_, Ok(answer))], Mode::Json) = (answers, mode) {
+fn documents(session: &mut Session, mode: Mode, answers: &[Reply]) -> Result<(), CliError> {
+    if let ([Reply { answer: Ok(answer), .. }], Mode::Json) = (answers, mode) {
         return session.out.json_as_sent(&answer.body);
     }
     let mut documents = Vec::new();
-    for (endpoint, answer) in answers {
+    for Reply { endpoint, answer } in answers {
         match answer {
             Ok(answer) => {
                 let mut document: Value = answer.json()?;
@@ -170,14 +171,14 @@ fn documents(session: &mut Session, mode: Mode, answers: &[(Endpoint, Result<Ans
 }
 
 pub(in crate::cli) async fn health(session: &mut Session) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/readyz").flag("verbose", true);
     if session.prints_curl(&request)? {
         return Ok(());
     }
     let answers = ask_each(session, &request).await;
     let verdicts: Vec<(&Endpoint, Option<String>)> =
-        answers.iter().map(|(endpoint, answer)| (endpoint, answer.as_ref().err().map(reason))).collect();
+        answers.iter().map(|Reply { endpoint, answer }| (endpoint, answer.as_ref().err().map(reason))).collect();
     match mode {
         Mode::Human => {
             for (endpoint, reason) in &verdicts {
@@ -206,25 +207,17 @@ fn reason(error: &Error) -> String {
 }
 
 pub(in crate::cli) async fn compact(session: &mut Session, args: &Compact) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
     let request = Request::new(Method::Post, "/v1/compact")
         .maybe("revision", args.up_to.revision.as_ref())
         .maybe("keep_revisions", args.up_to.keep_revisions)
         .maybe("keep", args.up_to.keep.map(duration_text));
     let request = args.fence.guard(request);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
-    if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
-    }
-    let compacted: Value = answer.json()?;
+    let Some(compacted) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
     session.out.line(format!("history is kept after revision {}", compacted["compacted_revision"]))
 }
 
 pub(in crate::cli) async fn hash(session: &mut Session, args: &Hash) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/hash").maybe("revision", args.rev);
     if session.prints_curl(&request)? {
         return Ok(());
@@ -232,7 +225,7 @@ pub(in crate::cli) async fn hash(session: &mut Session, args: &Hash) -> Result<(
     let answers = ask_each(session, &request).await;
     if mode == Mode::Human {
         let mut rows = Vec::new();
-        for (endpoint, answer) in &answers {
+        for Reply { endpoint, answer } in &answers {
             let Ok(answer) = answer else { continue };
             let hash: Value = answer.json()?;
             let digits = hash["hash"].as_str().unwrap_or_default().to_owned();

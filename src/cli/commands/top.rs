@@ -4,20 +4,17 @@ mod show;
 mod sum;
 
 use super::doctor::members::{self, Found, Place, unless_denied};
-use super::listing::MODES;
+use crate::cli::args::Top;
 use crate::cli::exit::{self, CliError};
-use crate::cli::oncall_args::Top;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, duration_text};
-use crate::client::{Endpoint, Kind, Method, Request};
+use crate::cli::session::Session;
+use crate::client::{Endpoint, Kind, Method, Request, duration_text};
 use futures_util::future::join_all;
 use rustix::termios::tcgetwinsize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use sum::{Report, Seen};
 
-/// Clears a terminal and goes to its top.
-const CLEAR: &[u8] = b"\x1b[H\x1b[2J";
 /// For a member's answer, besides the time that it counts.
 const PATIENCE: Duration = Duration::from_secs(1);
 const ROWS: usize = 10;
@@ -25,7 +22,7 @@ const ROWS_MIN: usize = 3;
 const NEEDS: &str = "with authentication on, this takes a user with the role `root`, since it shows keys: --user NAME";
 
 pub(in crate::cli) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::BASIC)?;
     if session.prints_curl(&request(args).flag("sizes", true))? {
         return Ok(());
     }
@@ -35,7 +32,7 @@ pub(in crate::cli) async fn top(session: &mut Session, args: &Top) -> Result<(),
         match mode {
             Mode::Human => {
                 if goes_on {
-                    session.out.bytes(CLEAR)?;
+                    session.out.clear_screen()?;
                 }
                 show::show(&mut session.out, &report, args.rows.unwrap_or_else(|| rows(goes_on)))?;
             }
@@ -79,8 +76,7 @@ async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
         answer.unwrap_or_else(|_| Ok(Err("timed out".to_owned())))
     });
     let mut seen = Vec::new();
-    let mut missing: BTreeMap<String, String> =
-        silent.into_iter().map(|(endpoint, why)| (endpoint.base().to_owned(), why)).collect();
+    let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.why)).collect();
     for (place, answer) in places.iter().zip(join_all(asked).await) {
         match answer? {
             Ok(answer) => seen.push(answer),

@@ -22,7 +22,7 @@ struct TxnResult {
 }
 
 pub(in crate::cli) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Json, Mode::Ndjson])?;
+    let mode = session.mode.among(Mode::BASIC)?;
     let body = if args.interactive {
         let asks = std::io::stdin().is_terminal();
         let txn = prompt::read(&mut std::io::stdin().lock(), &mut std::io::stderr(), asks)?;
@@ -37,10 +37,7 @@ pub(in crate::cli) async fn txn(session: &mut Session, args: &Txn) -> Result<(),
         .header("Content-Type", "application/json")
         .body(body);
     let request = args.fence.guard(repeatable(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     match mode {
         _ if args.trial.dry_run => tried(session, mode, &answer),
         Mode::Json => session.out.json_as_sent(&answer.body),

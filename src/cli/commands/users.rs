@@ -6,8 +6,8 @@ use super::accounts::{USERS, change, look_up, send_and_print, warn_about_operato
 use super::auth::WHOAMI;
 use super::listing::{items, joined, list, text};
 use super::rules::describe_rights;
-use crate::cli::account_args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
-use crate::cli::credentials::{ask_current_password, new_login};
+use crate::cli::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
+use crate::cli::credentials::{Login, ask_current_password, read_new_login};
 use crate::cli::exit::CliError;
 use crate::cli::session::{Session, note};
 use crate::client::{Kind, Method, Request, quote};
@@ -43,7 +43,8 @@ pub(in crate::cli) async fn user(session: &mut Session, command: &UserCommand) -
         UserCommand::Add(add) => add_user(session, add).await,
         UserCommand::Passwd(passwd) => {
             session.no_curl_with_secrets()?;
-            let (name, password) = new_login(&passwd.login.0, passwd.new_password_file.as_deref(), INSTEAD)?;
+            let Login { name, password, .. } =
+                read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), INSTEAD)?;
             let request = on_user(Method::Patch, &name).json(&json!({"password": password}));
             change(session, &request, &describe_new_password(&name)).await?;
             warn_if_empty(&name, &password);
@@ -89,7 +90,7 @@ async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> 
     session.no_curl_with_secrets()?;
     let mut user = json!({"name": add.login.0, "roles": add.roles});
     if !add.no_password {
-        let (name, password) = new_login(&add.login.0, add.new_password_file.as_deref(), INSTEAD)?;
+        let Login { name, password, .. } = read_new_login(&add.login.0, add.new_password_file.as_deref(), INSTEAD)?;
         (user["name"], user["password"]) = (json!(name), json!(password));
     }
     let name = text(&user["name"]);
@@ -155,7 +156,7 @@ pub(in crate::cli) async fn passwd(session: &mut Session, args: &Passwd) -> Resu
     if me["via"] != "password" {
         body["current_password"] = json!(ask_current_password(name)?);
     }
-    let (_, password) = new_login(name, args.new_password_file.as_deref(), "--new-password-file FILE")?;
+    let Login { password, .. } = read_new_login(name, args.new_password_file.as_deref(), "--new-password-file FILE")?;
     if password.is_empty() {
         return Err(CliError::Usage("the new password is empty: nothing was changed".to_owned()));
     }

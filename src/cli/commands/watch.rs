@@ -6,20 +6,17 @@ mod run;
 mod show;
 
 use crate::cli::args::{Verbatim, Watch};
-use crate::cli::exit::{self, CliError};
+use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, note};
-use crate::cli::signals;
+use crate::cli::session::Session;
+use crate::cli::signals::Signals;
 use crate::cli::when::When;
-use crate::client::{Follow, Followed, Method, Request};
+use crate::client::{Follow, Method, Request};
 use checkpoint::Checkpoint;
 pub(super) use show::event_line;
-use tokio::signal::unix::{self, SignalKind};
-
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value];
 
 pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
     // What was reached before is stronger than where the first run was to begin.
     let reached = checkpoint.as_ref().and_then(Checkpoint::revision);
@@ -30,9 +27,9 @@ pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result
     }
     let mut follow = Follow::new(&session.client, request, after);
     let ended = if args.command.is_empty() {
-        show::show(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen()?).await
+        show::show(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
     } else {
-        run::run(&mut follow, args, &mut checkpoint, &mut signals::Signals::listen_unless_ignored()?).await
+        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen_unless_ignored()?).await
     };
     let saved = checkpoint.map_or(Ok(()), |mut checkpoint| checkpoint.flush());
     ended.and(saved)
@@ -56,60 +53,6 @@ fn request(args: &Watch) -> Request {
     }
     // A command is told the former value too.
     request.flag("initial", args.initial).flag("prev", args.prev || !args.command.is_empty())
-}
-
-/// The signals that end a watch.
-#[derive(Debug)]
-pub(super) struct Signals {
-    interrupt: unix::Signal,
-    terminate: unix::Signal,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stop {
-    Interrupt,
-    Terminate,
-}
-
-impl Signals {
-    pub(super) fn listen() -> Result<Self, CliError> {
-        let listen = |kind| unix::signal(kind).map_err(|error| CliError::io("wait for signals", &error));
-        Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
-    }
-
-    /// May be dropped and called again.
-    pub(super) async fn stop(&mut self) -> Stop {
-        tokio::select! {
-            _ = self.interrupt.recv() => Stop::Interrupt,
-            _ = self.terminate.recv() => Stop::Terminate,
-        }
-    }
-}
-
-impl Stop {
-    fn signal(self) -> rustix::process::Signal {
-        match self {
-            Self::Interrupt => rustix::process::Signal::INT,
-            Self::Terminate => rustix::process::Signal::TERM,
-        }
-    }
-
-    /// The exit code of who was stopped so.
-    pub(super) fn exit(self) -> CliError {
-        CliError::Told(exit::SIGNALLED + u8::try_from(self.signal().as_raw()).unwrap_or(0))
-    }
-}
-
-/// What is said next; breaks of the connection are told on stderr.
-pub(super) async fn next(follow: &mut Follow<'_>) -> Result<Followed, CliError> {
-    let followed = follow.next().await?;
-    if let Some(error) = follow.take_broken() {
-        note(&format!("watch: {error}; connected again"));
-    }
-    if let Followed::Reset(revision) = &followed {
-        note(&format!("watch: what came between was compacted; the state of revision {revision} follows"));
-    }
-    Ok(followed)
 }
 
 #[cfg(test)]

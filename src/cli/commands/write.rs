@@ -4,15 +4,13 @@ use super::{Chosen, chosen};
 use crate::cli::args::{Del, Incr, Put};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, duration_text, note, repeatable};
-use crate::client::{self, Answer, Body, BytesForm, Method, Request};
+use crate::cli::session::{Session, note, repeatable};
+use crate::client::{self, Answer, Body, BytesForm, Method, Request, duration_text};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
-
-pub(super) const WRITE_MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value];
 
 #[derive(Debug, Deserialize)]
 struct PutResult {
@@ -33,7 +31,7 @@ struct Counter {
 }
 
 pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let body = match args.value.as_ref().map(|value| value.0.as_slice()) {
         None | Some(b"-") => Body::Stdin,
         Some([b'@', path @ ..]) if !path.is_empty() => Body::File(OsStr::from_bytes(path).into()),
@@ -60,8 +58,8 @@ pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(),
         return tried(session, mode, &answer);
     }
     written(session, mode, &answer, |put: PutResult| match put.created {
-        true => (format!("created, revision {}", put.revision), put.revision.to_string()),
-        false => (format!("updated, revision {}, version {}", put.revision, put.version), put.revision.to_string()),
+        true => Summary::new(format!("created, revision {}", put.revision), put.revision),
+        false => Summary::new(format!("updated, revision {}, version {}", put.revision, put.version), put.revision),
     })
 }
 
@@ -82,7 +80,7 @@ fn unlike(error: CliError, key: &[u8], cas: Option<u64>) -> CliError {
 }
 
 pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let range = Request::new(Method::Delete, "/v1/kv");
     let (request, question) = if args.all {
         (range.flag("all", true), Some("every key".to_owned()))
@@ -120,7 +118,7 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
         return tried(session, mode, &answer);
     }
     written(session, mode, &answer, |done: DeleteResult| {
-        (format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted.to_string())
+        Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted)
     })
 }
 
@@ -140,7 +138,7 @@ pub(super) fn confirmed(question: &str) -> Result<bool, CliError> {
 }
 
 pub(in crate::cli) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
-    let mode = session.mode.among(WRITE_MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let mut request = Request::on_key(Method::Post, "/v1/counters/", &args.key.0)
         .maybe("add", (args.by != 1).then_some(args.by))
         .maybe("initial", args.initial)
@@ -151,14 +149,11 @@ pub(in crate::cli) async fn incr(session: &mut Session, args: &Incr) -> Result<(
         request = request.with("on_limit", "clamp");
     }
     let request = args.fence.guard(repeatable(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     if args.trial.dry_run {
         return tried(session, mode, &answer);
     }
-    written(session, mode, &answer, |counter: Counter| (counter.value.to_string(), counter.value.to_string()))
+    written(session, mode, &answer, |counter: Counter| Summary::new(counter.value.to_string(), counter.value))
 }
 
 #[derive(Debug, Deserialize)]
@@ -175,7 +170,7 @@ struct Tried {
 /// The answer to a dry run: what would change, and who would hear of it.
 pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
     let tried: Tried = match mode {
-        Mode::Json | Mode::Ndjson => return written(session, mode, answer, |_: Value| Default::default()),
+        Mode::Json | Mode::Ndjson => return written(session, mode, answer, |_: Value| Summary::default()),
         _ => answer.json()?,
     };
     if mode == Mode::Value {
@@ -213,17 +208,31 @@ pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Resul
     Ok(())
 }
 
-/// `say` gives the sentence for people and the bare value.
+/// An answer in a few words.
+#[derive(Default)]
+pub(super) struct Summary {
+    text: String,
+    /// The output of `-o value`.
+    value: String,
+}
+
+impl Summary {
+    pub(super) fn new(text: impl Into<String>, value: impl ToString) -> Self {
+        Self { text: text.into(), value: value.to_string() }
+    }
+}
+
+/// Prints an answer as JSON, or its summary.
 pub(super) fn written<T: for<'de> Deserialize<'de>>(
     session: &mut Session,
     mode: Mode,
     answer: &Answer,
-    say: impl Fn(T) -> (String, String),
+    summarize: impl Fn(T) -> Summary,
 ) -> Result<(), CliError> {
     match mode {
         Mode::Json => session.out.json_as_sent(&answer.body),
         Mode::Ndjson => session.out.json_line_as_sent(&answer.body),
-        Mode::Value => session.out.value_line(say(answer.json()?).1),
-        _ => session.out.lines(say(answer.json()?).0),
+        Mode::Value => session.out.value_line(summarize(answer.json()?).value),
+        _ => session.out.lines(summarize(answer.json()?).text),
     }
 }

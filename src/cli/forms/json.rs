@@ -1,8 +1,8 @@
 //! JSON: any tree, and what Tenure, Consul and etcd write of their keys.
 
+use super::converted::{Converted, Pair};
 use super::source::Source;
 use super::tree::{Member, Tree, check_depth};
-use super::{Converted, Pair};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;

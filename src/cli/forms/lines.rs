@@ -1,6 +1,6 @@
 //! `NAME=value` files: those of shells and Compose, and Java's.
 
-use super::{Converted, Pair};
+use super::converted::{Converted, Pair};
 use std::iter::Peekable;
 use std::str::Chars;
 

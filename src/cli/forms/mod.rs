@@ -3,6 +3,7 @@
 //! What `export` writes is sent as it comes. Every other form is read whole and converted here, so that nothing is sent
 //! of a file that is wrong somewhere.
 
+mod converted;
 mod json;
 mod lines;
 mod shape;
@@ -11,114 +12,10 @@ mod toml;
 mod tree;
 mod yaml;
 
-pub(super) use shape::{is_ndjson, recognise};
+pub(super) use converted::{Converted, Pair, WHOLE_BYTES_MAX};
+pub(super) use shape::{Form, by_name, is_ndjson, recognise};
 
-use crate::client::form_of;
-use clap::ValueEnum;
-use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use std::path::Path;
-
-/// The limit for a file that is converted, which is held in memory as a whole.
-pub(super) const WHOLE_BYTES_MAX: u64 = 256 << 20;
-/// A note names this many lines and counts the rest.
-const NOTED_LINES_MAX: usize = 20;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Form {
-    /// What `export` writes: an object like {"key":"app/host","value":"db1"} on each line
-    Ndjson,
-    /// A tree of names and values, whose paths become keys
-    Json,
-    /// The same in YAML
-    Yaml,
-    /// The same in TOML
-    Toml,
-    /// `NAME=value` lines
-    Env,
-    /// Java properties; a dot in a name becomes the separator
-    Properties,
-    /// What `consul kv export` writes
-    Consul,
-    /// What `etcdctl get -w json` writes
-    Etcdctl,
-    /// What `get -o json` writes, or a JSON array of entries
-    Entries,
-}
-
-/// A key with what is stored under it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Pair {
-    pub(super) key: Vec<u8>,
-    pub(super) value: Vec<u8>,
-    /// Its line in the file.
-    pub(super) line: usize,
-    /// Other fields of the entry, such as `content_type`.
-    fields: Map<String, Value>,
-}
-
-impl Pair {
-    fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
-        Self { key: key.into(), value: value.into(), line, fields: Map::new() }
-    }
-
-    fn with(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
-        self.fields.extend(value.map(|value| (field.to_owned(), value.into())));
-        self
-    }
-
-    /// The line that an import takes.
-    pub(super) fn to_ndjson(&self) -> String {
-        let mut members = self.fields.clone();
-        for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
-            let (name, text) = form_of(name, bytes);
-            members.insert(name, text.into());
-        }
-        Value::from(members).to_string() + "\n"
-    }
-}
-
-/// What is to be sent, and what else there is to say.
-#[derive(Debug, Default)]
-pub(super) struct Converted {
-    pub(super) pairs: Vec<Pair>,
-    /// What the store cannot represent, with the lines where it occurs.
-    notes: BTreeMap<&'static str, Vec<usize>>,
-}
-
-impl Converted {
-    fn note(&mut self, line: usize, text: &'static str) {
-        let lines = self.notes.entry(text).or_default();
-        if lines.last() != Some(&line) {
-            lines.push(line);
-        }
-    }
-
-    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        self.notes.iter().map(|(text, lines)| {
-            let named = lines.iter().take(NOTED_LINES_MAX).map(usize::to_string).collect::<Vec<_>>().join(", ");
-            match lines.len() {
-                1 => format!("line {named}: {text}"),
-                ..=NOTED_LINES_MAX => format!("lines {named}: {text}"),
-                count => format!("lines {named} and {} more: {text}", count - NOTED_LINES_MAX),
-            }
-        })
-    }
-}
-
-/// By a file's name, if that says it.
-pub(super) fn by_name(file: &Path) -> Option<Form> {
-    let name = file.file_name()?.to_string_lossy().to_lowercase();
-    match name.rsplit_once('.')?.1 {
-        "yaml" | "yml" => Some(Form::Yaml),
-        "toml" => Some(Form::Toml),
-        "env" => Some(Form::Env),
-        "properties" => Some(Form::Properties),
-        "ndjson" | "jsonl" => Some(Form::Ndjson),
-        _ if name.starts_with(".env") => Some(Form::Env),
-        _ => None,
-    }
-}
 
 /// A file's text, whichever encoding its byte-order mark tells of.
 pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
@@ -177,6 +74,7 @@ mod tests {
     use crate::env::{Clock as _, SystemClock};
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
+    use std::path::Path;
     use std::time::Duration;
 
     pub(super) fn converted(text: &str, form: Form) -> Vec<(String, String)> {

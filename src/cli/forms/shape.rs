@@ -1,12 +1,49 @@
-//! Tells the JSON formats apart by their whole shape.
+//! The formats of files, and how to tell them apart: by the file's name, or for JSON by its whole shape.
 //!
 //! Invariant: a text that two formats would read differently is refused, not guessed. It must not convert anything.
 
-use super::Form;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use clap::ValueEnum;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::path::Path;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum Form {
+    /// What `export` writes: an object like {"key":"app/host","value":"db1"} on each line
+    Ndjson,
+    /// A tree of names and values, whose paths become keys
+    Json,
+    /// The same in YAML
+    Yaml,
+    /// The same in TOML
+    Toml,
+    /// `NAME=value` lines
+    Env,
+    /// Java properties; a dot in a name becomes the separator
+    Properties,
+    /// What `consul kv export` writes
+    Consul,
+    /// What `etcdctl get -w json` writes
+    Etcdctl,
+    /// What `get -o json` writes, or a JSON array of entries
+    Entries,
+}
+
+/// Returns the form that a file's name implies, if any.
+pub(in crate::cli) fn by_name(file: &Path) -> Option<Form> {
+    let name = file.file_name()?.to_string_lossy().to_lowercase();
+    match name.rsplit_once('.')?.1 {
+        "yaml" | "yml" => Some(Form::Yaml),
+        "toml" => Some(Form::Toml),
+        "env" => Some(Form::Env),
+        "properties" => Some(Form::Properties),
+        "ndjson" | "jsonl" => Some(Form::Ndjson),
+        _ if name.starts_with(".env") => Some(Form::Env),
+        _ => None,
+    }
+}
 
 type Object<'t> = BTreeMap<String, &'t RawValue>;
 

@@ -1,6 +1,6 @@
 //! Names and values within each other, whichever form they were written in.
 
-use super::{Converted, Pair, WHOLE_BYTES_MAX};
+use super::converted::{Converted, Pair, WHOLE_BYTES_MAX};
 use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! YAML, as it was written: `1.10` stays that, and `no` is a text.
 
-use super::Converted;
+use super::converted::Converted;
 use super::tree::{Member, Tree, check_depth, is_literal};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -14,7 +14,7 @@ mod tree;
 
 use super::exit::{CliError, WRAPPER_FAILED, code_of};
 use super::signals::{Signals, typed};
-use protocol::{Channel, Order, Report};
+use protocol::{Channel, MARK, NAME, NEW_GROUP, Order, Report};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::{Signal, getpgrp};
 use std::ffi::OsString;
@@ -30,12 +30,6 @@ use tokio::process::{Child, Command};
 
 pub(super) use process::{arguments, run};
 
-/// What `ps` calls a guard. Not our own name: whoever kills every `tenure` by name leaves it to end the command.
-const NAME: &str = "command-guard";
-/// Its first argument: no command that people could type.
-const MARK: &str = "__guard";
-/// The process group id that asks for a new group.
-const NEW_GROUP: i32 = 0;
 /// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
 
@@ -76,17 +70,14 @@ impl End {
             Self::Stopped => "the command was stopped by its guard",
             Self::Unguarded => "the command's guard was killed: it may run on",
         };
-        Err(CliError::Failed { message: message.to_owned(), hint: None, code: WRAPPER_FAILED })
+        Err(CliError::new(WRAPPER_FAILED, message))
     }
 }
 
 /// A wrapper's own failures must not look like its command's.
 pub(super) fn told_apart(outcome: Result<(), CliError>) -> Result<(), CliError> {
     match outcome {
-        Err(CliError::Client(error)) => {
-            let message = CliError::from(error).message();
-            Err(CliError::Failed { message, hint: None, code: WRAPPER_FAILED })
-        }
+        Err(CliError::Client(error)) => Err(CliError::new(WRAPPER_FAILED, CliError::from(error).message())),
         outcome => outcome,
     }
 }
@@ -187,7 +178,7 @@ impl Guarded {
         match self.last_report.take() {
             Some(Report::Exited(status)) => Ok(End::Itself(ExitStatus::from_raw(status))),
             Some(Report::Stopped) => Ok(End::Stopped),
-            Some(Report::NotStarted { message, code }) => Err(CliError::Failed { message, hint: None, code }),
+            Some(Report::NotStarted { message, code }) => Err(CliError::new(code, message)),
             // A guard dies of other signals only before it starts the command.
             None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(End::Itself(status)),
             None | Some(Report::Started | Report::LeftProcesses) => Ok(End::Unguarded),

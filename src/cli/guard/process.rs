@@ -4,8 +4,8 @@
 //! It is no command that people call: its first argument makes a guard of the program before arguments are parsed, so
 //! that neither help nor completions know of it.
 
-use super::protocol::{Channel, Order, Report};
-use super::{MARK, NAME, NEW_GROUP, tree};
+use super::protocol::{Channel, MARK, NAME, NEW_GROUP, Order, Report};
+use super::tree;
 use crate::cli::exit::{CliError, USAGE};
 use crate::cli::session::note;
 use crate::cli::signals::Signals;

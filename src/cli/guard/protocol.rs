@@ -9,6 +9,13 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 
+/// What `ps` calls a guard. Not our own name: whoever kills every `tenure` by name leaves it to end the command.
+pub(super) const NAME: &str = "command-guard";
+/// Its first argument: no command that people could type.
+pub(super) const MARK: &str = "__guard";
+/// The process group id that asks for a new group.
+pub(super) const NEW_GROUP: i32 = 0;
+
 /// A message from the wrapper to the guard.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {

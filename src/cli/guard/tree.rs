@@ -52,7 +52,7 @@ fn descendants() -> Option<Vec<Pid>> {
         let pid = entry.file_name().to_str()?.parse().ok()?;
         // The name in it is cut after 15 bytes, perhaps in the middle of a character.
         let stat = std::fs::read(entry.path().join("stat")).ok()?;
-        Some((Pid::from_raw(pid)?, parent(&String::from_utf8_lossy(&stat))?))
+        Some(Process { pid: Pid::from_raw(pid)?, parent: parent(&String::from_utf8_lossy(&stat))? })
     });
     Some(below(&all.collect::<Vec<_>>(), getpid()))
 }
@@ -62,12 +62,17 @@ fn parent(stat: &str) -> Option<Pid> {
     Pid::from_raw(stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?)
 }
 
-/// The descendants of `root` among processes with their parents.
-fn below(all: &[(Pid, Pid)], root: Pid) -> Vec<Pid> {
+struct Process {
+    pid: Pid,
+    parent: Pid,
+}
+
+/// Returns the descendants of `root`.
+fn below(all: &[Process], root: Pid) -> Vec<Pid> {
     let mut found = vec![root];
     let mut at = 0;
     while let Some(parent) = found.get(at).copied() {
-        found.extend(all.iter().filter(|process| process.1 == parent).map(|process| process.0));
+        found.extend(all.iter().filter(|process| process.parent == parent).map(|process| process.pid));
         at += 1;
     }
     found.split_off(1)
@@ -92,7 +97,8 @@ mod tests {
 
     #[test]
     fn descendants_are_found_in_any_order() {
-        let all = [(9, 5), (5, 3), (3, 1), (4, 1), (6, 4), (7, 2), (8, 3)].map(|(child, of)| (pid(child), pid(of)));
+        let all = [(9, 5), (5, 3), (3, 1), (4, 1), (6, 4), (7, 2), (8, 3)]
+            .map(|(child, of)| Process { pid: pid(child), parent: pid(of) });
         assert_eq!(below(&all, pid(1)), [3, 4, 5, 8, 6, 9].map(pid));
         assert_eq!(below(&all, pid(9)), []);
     }

@@ -32,8 +32,9 @@ fn request(union: RequestUnion) -> etcd::WatchRequest {
     etcd::WatchRequest { request_union: Some(union) }
 }
 
-impl Changes {
-    pub(super) async fn open(etcd: &Etcd, from: i64) -> Result<Self, EtcdError> {
+impl Etcd {
+    /// Watches all keys from this revision on.
+    pub async fn watch(&self, from: i64) -> Result<Changes, EtcdError> {
         let (questions, mut asked) = mpsc::channel(ASKED_MAX);
         let create = etcd::WatchCreateRequest {
             key: Bytes::from_static(ALL),
@@ -43,11 +44,13 @@ impl Changes {
         };
         questions.try_send(request(RequestUnion::CreateRequest(create))).ok();
         let mut client =
-            etcd::watch_client::WatchClient::new(etcd.signed_channel()).max_decoding_message_size(usize::MAX);
-        let answers = etcd.answered(client.watch(stream::poll_fn(move |cx| asked.poll_recv(cx)))).await?;
-        Ok(Self { etcd: etcd.clone(), questions, answers })
+            etcd::watch_client::WatchClient::new(self.signed_channel()).max_decoding_message_size(usize::MAX);
+        let answers = self.answered(client.watch(stream::poll_fn(move |cx| asked.poll_recv(cx)))).await?;
+        Ok(Changes { etcd: self.clone(), questions, answers })
     }
+}
 
+impl Changes {
     /// Asks how far the watch is; the answer is one of the next changes. May be called at any time.
     pub fn ask_progress(&self) {
         // While a question is still on its way, another says nothing new.

@@ -71,13 +71,18 @@ impl Etcd {
 
     /// One stream of watches of single keys, from this revision on, or from now on if it is 0.
     pub async fn watches(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
-        Watches::open(self, keys.into_iter().map(|key| (key, Bytes::new())).collect(), from).await
+        Watches::open(self, keys.into_iter().map(|key| create_watch(key, Bytes::new(), from)).collect()).await
     }
 
     /// The same of one range.
     pub async fn watch_range(&self, (key, end): (Bytes, Bytes), from: i64) -> Result<Watches, EtcdError> {
-        Watches::open(self, vec![(key, end)], from).await
+        Watches::open(self, vec![create_watch(key, end, from)]).await
     }
+}
+
+fn create_watch(key: Bytes, range_end: Bytes, start_revision: i64) -> etcd::WatchRequest {
+    let create = etcd::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+    etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
 }
 
 /// Renews leases, one after the other on one stream.
@@ -132,13 +137,9 @@ pub struct Watches {
 
 impl Watches {
     /// Answers once all of them have been made.
-    async fn open(etcd: &Etcd, ranges: Vec<(Bytes, Bytes)>, from: i64) -> Result<Self, EtcdError> {
-        let count = ranges.len();
-        let create = move |(key, range_end)| {
-            let create = etcd::WatchCreateRequest { key, range_end, start_revision: from, ..Default::default() };
-            etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
-        };
-        let asked = stream::iter(ranges).map(create).chain(stream::pending());
+    async fn open(etcd: &Etcd, requests: Vec<etcd::WatchRequest>) -> Result<Self, EtcdError> {
+        let count = requests.len();
+        let asked = stream::iter(requests).chain(stream::pending());
         let mut client =
             etcd::watch_client::WatchClient::new(etcd.signed_channel()).max_decoding_message_size(usize::MAX);
         let answers = etcd.answered(client.watch(asked)).await?;

@@ -3,8 +3,6 @@
 //!
 //! Invariant: neither passwords nor tokens are shown, by `Debug` or in errors.
 
-use super::pb::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
-use super::{Etcd, EtcdError};
 use crate::client::Credentials;
 use crate::model::namespace::NAMESPACE_HEADER;
 use std::fmt;
@@ -37,12 +35,12 @@ impl fmt::Debug for Login {
 /// Puts what says who asks into each request.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Signed {
-    authorization: Option<MetadataValue<Ascii>>,
+    pub(super) authorization: Option<MetadataValue<Ascii>>,
     namespace: Option<MetadataValue<Ascii>>,
 }
 
 impl Signed {
-    fn with(text: &str) -> Self {
+    pub(super) fn with(text: &str) -> Self {
         // What came as a header fits one.
         let authorization = text.parse::<MetadataValue<Ascii>>().ok().map(|mut value| {
             value.set_sensitive(true);
@@ -88,30 +86,6 @@ pub(super) fn has_ended(message: &str) -> bool {
 
 pub(super) fn is_refused(message: &str) -> bool {
     message.contains("user name is empty") || message.contains("authentication failed")
-}
-
-impl Etcd {
-    /// Whether a name and password were exchanged for a token.
-    #[must_use]
-    pub fn is_logged_in(&self) -> bool {
-        self.login.is_password() && self.signed.authorization.is_some()
-    }
-
-    /// Gets a token for the name and password, where these are asked for.
-    pub(super) async fn log_in(&mut self) -> Result<(), EtcdError> {
-        let Login::Password { name, password } = &self.login else { return Ok(()) };
-        let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let mut client = AuthClient::new(self.channel());
-        self.signed = match self.answered(client.authenticate(request)).await {
-            Ok(answer) => Signed::with(&answer.token),
-            // Whoever comes may do everything there.
-            Err(EtcdError::Refused { message, .. }) if message.contains("authentication is not enabled") => {
-                Signed::default()
-            }
-            Err(error) => return Err(error),
-        };
-        Ok(())
-    }
 }
 
 #[cfg(test)]

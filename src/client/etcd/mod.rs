@@ -155,6 +155,28 @@ impl Etcd {
         Err(failure)
     }
 
+    /// Whether a name and password were exchanged for a token.
+    #[must_use]
+    pub fn is_logged_in(&self) -> bool {
+        self.login.is_password() && self.signed.authorization.is_some()
+    }
+
+    /// Gets a token for the name and password, where these are asked for.
+    async fn log_in(&mut self) -> Result<(), EtcdError> {
+        let Login::Password { name, password } = &self.login else { return Ok(()) };
+        let request = etcd::AuthenticateRequest { name: name.clone(), password: password.clone() };
+        let mut client = etcd::auth_client::AuthClient::new(self.channel());
+        self.signed = match self.answered(client.authenticate(request)).await {
+            Ok(answer) => Signed::with(&answer.token),
+            // Whoever comes may do everything there.
+            Err(EtcdError::Refused { message, .. }) if message.contains("authentication is not enabled") => {
+                Signed::default()
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(())
+    }
+
     async fn dial(endpoint: &Endpoint) -> Result<Channel, EtcdError> {
         let unavailable = |error: tonic::transport::Error| EtcdError::Unavailable {
             endpoint: endpoint.to_string(),
@@ -348,10 +370,5 @@ impl Etcd {
             Ok(Response::new(ended))
         };
         self.answered(renewed).await
-    }
-
-    /// The changes of all keys from this revision on.
-    pub async fn watch(&self, from: i64) -> Result<Changes, EtcdError> {
-        Changes::open(self, from).await
     }
 }

@@ -1,10 +1,10 @@
 //! What a certificate says.
 
-use super::keys::hash_of;
 use rustls::pki_types::CertificateDer;
+use sha2::{Digest, Sha256};
 use std::net::IpAddr;
 use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer, X509Certificate, X509Name};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// A certificate's words, for people and for telling whom it names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,14 +41,14 @@ pub(super) fn key_hash(certificate: &CertificateDer<'_>) -> Option<u128> {
 pub fn about(certificate: &CertificateDer<'_>) -> Result<About, String> {
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
     let mut about = About {
-        subject: named(parsed.subject()),
+        subject: parsed.subject().to_string(),
         common_name: parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok()).map(str::to_owned),
-        issuer: named(parsed.issuer()),
+        issuer: parsed.issuer().to_string(),
         serial: parsed.raw_serial().iter().map(|byte| format!("{byte:02x}")).collect(),
         begins: parsed.validity().not_before.timestamp(),
         ends: parsed.validity().not_after.timestamp(),
         is_authority: parsed.is_ca(),
-        key_hash: hash_of(&parsed.public_key().subject_public_key.data),
+        key_hash: hash_public_key(&parsed.public_key().subject_public_key.data),
         ..About::default()
     };
     let names = parsed.subject_alternative_name().map_err(|error| error.to_string())?;
@@ -63,8 +63,10 @@ pub fn about(certificate: &CertificateDer<'_>) -> Result<About, String> {
     Ok(about)
 }
 
-fn named(name: &X509Name<'_>) -> String {
-    name.to_string()
+/// The hash that identifies a key of any kind. It has 126 bits, which leaves room for more in messages between members.
+pub(super) fn hash_public_key(public: &[u8]) -> u128 {
+    let hash: [u8; 32] = Sha256::digest(public).into();
+    hash.iter().take(16).fold(0, |number, byte| number << 8 | u128::from(*byte)) >> 2
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {

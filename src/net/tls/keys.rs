@@ -2,27 +2,21 @@
 //!
 //! Invariants: who shows the key's certificate in a handshake has the key; nothing about either ever ends.
 
-use super::mint::{failed, params};
-use super::{TlsError, Validity};
+use super::TlsError;
+use super::about::hash_public_key;
+use super::mint::{Validity, failed, params};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey as _};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, alg_id};
 use rustls::sign::CertifiedKey;
-use sha2::{Digest, Sha256};
 use std::fmt;
 use std::time::Duration;
 
 const NAME: &str = "tenure member";
 /// Nobody looks at the dates.
 const ALWAYS: Validity = Validity { now_ms: 0, lasts: Duration::from_secs(8_000 * 365 * 24 * 3_600) };
-
-/// By which others know a key, whatever its kind: 126 bits, so that there is room for more in what members are told.
-pub(super) fn hash_of(public: &[u8]) -> u128 {
-    let hash: [u8; 32] = Sha256::digest(public).into();
-    hash.iter().take(16).fold(0, |number, byte| number << 8 | u128::from(*byte)) >> 2
-}
 
 /// The public half of a member's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +41,7 @@ pub type Signature = [u8; 64];
 impl PublicKey {
     #[must_use]
     pub fn hash(self) -> u128 {
-        hash_of(&self.0)
+        hash_public_key(&self.0)
     }
 
     /// Whether who has the other half has signed `statement`.

@@ -5,7 +5,8 @@
 use super::about::{About, key_hash};
 use super::files::read_certificates;
 use super::keys::MemberKey;
-use super::{ClientTls, Served, ServerFiles, ServerTls, TlsError, provider};
+use super::server::{Calls, Served, ServerFiles, ServerTls};
+use super::{ClientTls, TlsError, provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::verify_tls13_signature;
@@ -28,15 +29,6 @@ pub struct MemberTls {
     served: watch::Receiver<Arc<Served>>,
     /// Only who shows a certificate of the authority is spoken to.
     pub is_by_authority: bool,
-}
-
-/// The calling side of what is in force.
-#[derive(Debug)]
-pub(super) struct Calls {
-    /// Of the authority, if there is one.
-    authority: Option<Arc<WebPkiServerVerifier>>,
-    /// What goes with the certificate: who shows it.
-    vouched: Option<String>,
 }
 
 /// What calls are made with, as long as it is in force.

@@ -103,26 +103,19 @@ impl Authority {
     /// A file cannot be read, or its certificate is another authority's.
     pub fn revoke(&self, paths: &[PathBuf], former: Option<&Path>, validity: Validity) -> Result<String, TlsError> {
         let (begins, ends) = (UNIX_EPOCH + Duration::from_millis(validity.now_ms), validity.lasts);
-        let mut revoked: Vec<(Vec<u8>, Duration)> = former.map(listed).transpose()?.unwrap_or_default();
-        let now = Duration::from_secs(validity.now_ms / 1_000);
+        let mut revoked = former.map(read_revoked).transpose()?.unwrap_or_default();
         for path in paths {
             let serial = self.serial_of(path)?;
-            if !revoked.iter().any(|(known, _)| *known == serial) {
-                revoked.push((serial, now));
+            if !revoked.iter().any(|known| known.serial_number.as_ref() == serial) {
+                revoked.push(revocation(&serial, validity.now_ms / 1_000));
             }
         }
-        let entry = |(serial, at): (Vec<u8>, Duration)| RevokedCertParams {
-            serial_number: SerialNumber::from(serial),
-            revocation_time: (UNIX_EPOCH + at).into(),
-            reason_code: None,
-            invalidity_date: None,
-        };
         let params = CertificateRevocationListParams {
             this_update: begins.into(),
             next_update: (begins + ends).into(),
             crl_number: SerialNumber::from(validity.now_ms),
             issuing_distribution_point: None,
-            revoked_certs: revoked.into_iter().map(entry).collect(),
+            revoked_certs: revoked,
             key_identifier_method: KeyIdMethod::Sha256,
         };
         params.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(failed)
@@ -139,14 +132,22 @@ impl Authority {
     }
 }
 
-/// Serial numbers and when they were revoked, in seconds since 1970.
-fn listed(path: &Path) -> Result<Vec<(Vec<u8>, Duration)>, TlsError> {
+fn revocation(serial: &[u8], at_s: u64) -> RevokedCertParams {
+    RevokedCertParams {
+        serial_number: SerialNumber::from_slice(serial),
+        revocation_time: (UNIX_EPOCH + Duration::from_secs(at_s)).into(),
+        reason_code: None,
+        invalidity_date: None,
+    }
+}
+
+fn read_revoked(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
     let mut found = Vec::new();
     for list in super::files::read_revocations(path)? {
         let (_, list) = CertificateRevocationList::from_der(&list).map_err(|error| TlsError::of(path, error))?;
         found.extend(list.iter_revoked_certificates().map(|entry| {
             let at = u64::try_from(entry.revocation_date.timestamp()).unwrap_or_default();
-            (entry.raw_serial().to_vec(), Duration::from_secs(at))
+            revocation(entry.raw_serial(), at)
         }));
     }
     Ok(found)

@@ -4,11 +4,10 @@
 //! handshake, and again whenever what it is verified by is replaced.
 
 use super::files::{read_certificates, read_key, read_revocations};
-use super::members::Calls;
 use super::suites::{Versions, restricted};
 use super::{About, TlsError, about, provider};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::verify_server_name;
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
@@ -70,8 +69,17 @@ pub struct Served {
     /// Of the certificate that is shown to clients.
     pub own: About,
     pub client_authorities: Vec<About>,
-    /// With which others are called, where those are members.
+    /// `None` on client ports.
     pub(super) calls: Option<Calls>,
+}
+
+/// The TLS configuration for outgoing calls to other members.
+#[derive(Debug)]
+pub(super) struct Calls {
+    /// Verifies the other member against the authority, if there is one.
+    pub(super) authority: Option<Arc<WebPkiServerVerifier>>,
+    /// Sent with the certificate, to prove which member's key stands behind it.
+    pub(super) vouched: Option<String>,
 }
 
 impl fmt::Debug for Served {

@@ -6,14 +6,13 @@
 //! also when this process cannot. What is still written after a whole host stood still is for fences to
 //! refuse. While it waits, a claim keeps its place in the queue whichever member is asked.
 
-use super::super::super::claim_args::HoldArgs;
-use super::super::super::exit::{CliError, WRAPPER_FAILED, code_of};
-use super::super::super::guard::{End, Guarded, told_apart};
-use super::super::super::output::Mode;
-use super::super::super::session::{Session, duration_text, note};
-use super::super::super::signals::{Signals, number};
-use super::on_name;
-use crate::client::{Client, Error, Kind as Failed, Method, Request};
+use crate::cli::args::HoldArgs;
+use crate::cli::exit::{CliError, WRAPPER_FAILED, code_of};
+use crate::cli::guard::{End, Guarded, told_apart};
+use crate::cli::output::{Mode, Out};
+use crate::cli::session::{Session, note};
+use crate::cli::signals::{Signals, exit_code};
+use crate::client::{Client, Error, Kind as Failed, Method, Request, duration_text};
 use crate::env::host_time;
 use serde::Deserialize;
 use std::ffi::OsString;
@@ -48,15 +47,10 @@ impl Kind {
             Self::Election => "election",
         }
     }
+}
 
-    /// Before the name in a `Tenure-Fence`, and the variable that tells the command the name.
-    fn of_command(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Lock => ("", "TENURE_LOCK_NAME"),
-            Self::Semaphore => ("sem:", "TENURE_SEMAPHORE_NAME"),
-            Self::Election => ("election:", "TENURE_ELECTION_NAME"),
-        }
-    }
+pub(super) fn on_name(method: Method, kind: Kind, name: &str, rest: &str) -> Request {
+    Request::on_name(method, &format!("/v1/{}", kind.plural()), name, rest)
 }
 
 /// What to ask for besides the name and the TTL; `again` once it is lost.
@@ -165,7 +159,7 @@ pub(in crate::cli::commands) fn host_name() -> String {
 
 pub(super) async fn hold(session: &mut Session, asking: Asking, args: HoldArgs) -> Result<(), CliError> {
     let plan = Plan::of(asking, args)?;
-    session.mode.among(super::MODES)?;
+    session.mode.among(Mode::WITH_VALUE)?;
     if session.prints_curl(&plan.request())? {
         return Ok(());
     }
@@ -187,12 +181,12 @@ async fn had_and_held(session: &mut Session, plan: &Plan) -> Result<(), CliError
             Ok(Ended::Lost) if plan.asking.again => note(&format!("{} was lost; standing again", plan.what())),
             Ok(Ended::Lost) => {
                 let message = format!("{} was lost", plan.what());
-                return Err(CliError::Failed { message, hint: None, code: WRAPPER_FAILED });
+                return Err(CliError::new(WRAPPER_FAILED, message));
             }
             // Not given up, so that nobody else begins before its TTL is over.
             Ok(Ended::Unguarded) => {
                 let message = format!("the command's guard was killed: it may run on, and {} is lost", plan.what());
-                return Err(CliError::Failed { message, hint: None, code: WRAPPER_FAILED });
+                return Err(CliError::new(WRAPPER_FAILED, message));
             }
             Ok(Ended::Code(code)) => {
                 release(plan, &held).await;
@@ -206,7 +200,7 @@ async fn had_and_held(session: &mut Session, plan: &Plan) -> Result<(), CliError
     }
 }
 
-fn tell(out: &mut super::super::super::output::Out, mode: Mode, plan: &Plan, claim: &Claim) -> Result<(), CliError> {
+fn tell(out: &mut Out, mode: Mode, plan: &Plan, claim: &Claim) -> Result<(), CliError> {
     let document = serde_json::json!({"name": plan.name, "token": claim.token, "lease": claim.lease});
     match mode {
         Mode::Json | Mode::Ndjson => out.json_line(&document)?,
@@ -222,7 +216,7 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
     let claim: Claim = match client.send(&plan.request()).await {
         Ok(answer) => answer.json()?,
         Err(error) if error.problem().is_some_and(|problem| is_held(&problem.code)) => {
-            return Err(CliError::Failed { message: error.to_string(), hint: None, code: plan.conflict });
+            return Err(CliError::new(plan.conflict, error.to_string()));
         }
         Err(error) => return Err(error.into()),
     };
@@ -233,7 +227,7 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
         if left.is_zero() {
             release(plan, &held).await;
             let message = format!("{} was not had within {:?}", plan.what(), plan.wait.unwrap_or_default());
-            return Err(CliError::Failed { message, hint: None, code: plan.conflict });
+            return Err(CliError::new(plan.conflict, message));
         }
         let step = left.min(WAIT_STEP);
         let request = plan.on_claim(Method::Get, &held.claim).with("wait", duration_text(step)).waiting(step);
@@ -241,7 +235,7 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
             answer = held.while_waiting(plan, client.send(&request)) => answer,
             signal = signals.next() => {
                 release(plan, &held).await;
-                return Err(CliError::Told(128 + number(signal)));
+                return Err(CliError::Told(exit_code(signal)));
             }
         };
         match answer {
@@ -330,7 +324,7 @@ async fn idle(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result
     loop {
         let danger = held.safe_until(plan);
         tokio::select! {
-            signal = signals.next() => return Ok(Ended::Code(128 + number(signal))),
+            signal = signals.next() => return Ok(Ended::Code(exit_code(signal))),
             () = held.lost(plan) => return Ok(Ended::Lost),
             () = sleep_until(danger) => {}
         }
@@ -342,10 +336,15 @@ async fn idle(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result
 
 /// Runs the command; stops it before another can hold.
 async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<Ended, CliError> {
-    let (prefix, name) = plan.asking.kind.of_command();
+    // The prefix goes before the name in a `Tenure-Fence`.
+    let (prefix, variable) = match plan.asking.kind {
+        Kind::Lock => ("", "TENURE_LOCK_NAME"),
+        Kind::Semaphore => ("sem:", "TENURE_SEMAPHORE_NAME"),
+        Kind::Election => ("election:", "TENURE_ELECTION_NAME"),
+    };
     let claim = &held.claim;
     let mut environment = vec![
-        (name, plan.name.clone()),
+        (variable, plan.name.clone()),
         ("TENURE_FENCING_TOKEN", claim.token.to_string()),
         ("TENURE_LEASE", claim.lease.clone()),
         ("TENURE_FENCE", format!("{prefix}{}={}", crate::client::encode_component(plan.name.as_bytes()), claim.token)),

@@ -3,22 +3,16 @@
 
 mod holder;
 
-use super::super::claim_args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
-use super::super::exit::{CliError, NOT_FOUND};
-use super::super::output::Mode;
-use super::super::session::Session;
-use super::write::written;
+use super::write::{Summary, written};
+use crate::cli::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
+use crate::cli::exit::{CliError, NOT_FOUND};
+use crate::cli::output::Mode;
+use crate::cli::session::Session;
 use crate::client::{Body, Lines, Method, Request};
-use holder::{Asking, Kind};
+use holder::{Asking, Kind, on_name};
 pub(super) use holder::{host_name, sleep_until};
 use serde::Deserialize;
 use serde_json::Value;
-
-const MODES: &[Mode] = &[Mode::Human, Mode::Json, Mode::Ndjson, Mode::Value];
-
-fn on_name(method: Method, kind: Kind, name: &str, rest: &str) -> Request {
-    Request::on_name(method, &format!("/v1/{}", kind.plural()), name, rest)
-}
 
 fn on_claim(method: Method, kind: Kind, claim: &ClaimLeased) -> Request {
     on_name(method, kind, &claim.name, &format!("/claims/{}", claim.lease))
@@ -80,12 +74,9 @@ async fn release(session: &mut Session, kind: Kind, claim: &ClaimLeased) -> Resu
 }
 
 async fn simple(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
-    written(session, mode, &answer, |_: Value| (done.to_owned(), String::new()))
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    written(session, mode, &answer, |_: Value| Summary::new(done, ""))
 }
 
 #[derive(Debug, Deserialize)]
@@ -136,7 +127,7 @@ fn row(state: &str, claim: &Claim) -> Vec<String> {
 }
 
 async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let mut request =
         Request::new(Method::Get, format!("/v1/{}", kind.plural())).maybe("prefix", args.prefix.as_deref());
     if session.prints_curl(&request)? {
@@ -170,12 +161,9 @@ async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), C
 }
 
 async fn show(session: &mut Session, kind: Kind, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let request = on_name(Method::Get, kind, name, "");
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     if mode == Mode::Human {
         let queue: Queue = answer.json()?;
         let rows = queue.holding().map(|claim| row("held", claim));
@@ -184,21 +172,18 @@ async fn show(session: &mut Session, kind: Kind, name: &str) -> Result<(), CliEr
     }
     written(session, mode, &answer, |queue: Queue| {
         let holders: Vec<String> = queue.holding().map(|claim| claim.lease.clone()).collect();
-        (String::new(), holders.join("\n"))
+        Summary::new("", holders.join("\n"))
     })
 }
 
 async fn leader(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let request = on_name(Method::Get, Kind::Election, name, "");
-    if session.prints_curl(&request)? {
-        return Ok(());
-    }
-    let answer = session.send(&request).await?;
+    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
     let queue: Queue = answer.json()?;
     let Some(leader) = queue.leader else {
         let message = format!("nobody leads election '{name}'");
-        return Err(CliError::Failed { message, hint: None, code: NOT_FOUND });
+        return Err(CliError::new(NOT_FOUND, message));
     };
     match mode {
         Mode::Json | Mode::Ndjson => session.out.json_as_sent(&answer.body),
@@ -208,7 +193,7 @@ async fn leader(session: &mut Session, name: &str) -> Result<(), CliError> {
 
 /// Until the stream ends, which is an error: a follower must know that it follows nobody.
 async fn observe(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(MODES)?;
+    let mode = session.mode.among(Mode::WITH_VALUE)?;
     let request = on_name(Method::Get, Kind::Election, name, "/observe").streaming();
     if session.prints_curl(&request)? {
         return Ok(());

@@ -4,6 +4,7 @@ use super::links::Links;
 use crate::cli::args::Dev;
 use crate::cli::exit::CliError;
 use crate::cli::server_flags::END_WITH;
+use crate::env::TaskSet;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::SocketAddr;
@@ -58,9 +59,9 @@ impl Members {
         Ok(Self { binary, root, temporary, links: links.clone(), members })
     }
 
-    /// For each member: where its peers come, and where it is.
-    pub(super) fn links(&self) -> Vec<(usize, SocketAddr, SocketAddr)> {
-        self.members.iter().enumerate().map(|(n, member)| (n, member.link, member.peer)).collect()
+    /// Starts to forward peer traffic to each member.
+    pub(super) fn open_links(&self, tasks: &TaskSet) -> Result<(), CliError> {
+        self.members.iter().enumerate().try_for_each(|(n, member)| self.links.carry(n, member.link, member.peer, tasks))
     }
 
     pub(super) fn greeting(&self) -> String {

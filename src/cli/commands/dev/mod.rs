@@ -74,9 +74,7 @@ pub(in crate::cli) fn run(args: &Dev, out: &mut Out) -> Result<(), CliError> {
     let _inside = runtime.enter();
     let (links, tasks) = (Links::default(), TaskSet::new());
     let members = Arc::new(Mutex::new(Members::prepare(args, &links)?));
-    for (target, from, to) in members.lock().links() {
-        links.carry(target, from, to, &tasks)?;
-    }
+    members.lock().open_links(&tasks)?;
     end_with_signals(&members, &tasks)?;
     let result = play(args, out, &members, &links);
     members.lock().end();

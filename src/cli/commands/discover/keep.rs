@@ -5,8 +5,8 @@
 use super::super::transfer::Target;
 use super::roster::Roster;
 use super::template;
+use crate::cli::args::Discover;
 use crate::cli::exit::CliError;
-use crate::cli::service_args::Discover;
 use crate::cli::session::note;
 use crate::env::host_time;
 use rustix::process::{Pid, kill_process};

@@ -44,12 +44,3 @@ pub(super) fn judge(examined: &Examined) -> Vec<Finding> {
     findings.sort_by_key(|finding| finding.level);
     findings
 }
-
-/// `3.2 GiB`, as other commands write sizes.
-fn size(bytes: u64) -> String {
-    indicatif::HumanBytes(bytes).to_string()
-}
-
-fn percent(part: u64, whole: u64) -> u64 {
-    part.saturating_mul(100).checked_div(whole).unwrap_or(0)
-}

@@ -1,6 +1,6 @@
 //! Asks every member for what it knows of itself, twice with a pause between: some things only count if they last.
 
-use super::members::{Found, Known, Place, Stranger, View, unless_denied, view};
+use super::members::{Found, Known, Place, Silent, Stranger, View, unless_denied, view};
 use super::page::Page;
 use crate::cli::commands::listing::{items, text};
 use crate::cli::commands::rights::ask_who;
@@ -22,7 +22,7 @@ pub(super) struct Examined {
     pub(super) view: View,
     pub(super) members: Vec<Member>,
     /// Endpoints of whom nobody knows which members they are.
-    pub(super) silent: Vec<(String, String)>,
+    pub(super) silent: Vec<Silent>,
     pub(super) strangers: Vec<Stranger>,
     pub(super) has_authentication: bool,
     /// Users, and claims of the identity provider, that have the ready role `operator`.
@@ -129,7 +129,6 @@ impl Examined {
 /// Whoever asks may not see the settings.
 pub(super) async fn look(session: &Session, found: Found) -> Result<Examined, CliError> {
     let Found { view: first, places, silent, strangers } = found;
-    let silent = silent.into_iter().map(|(endpoint, why)| (endpoint.base().to_owned(), why)).collect();
     let members = join_all(places.iter().map(|place| member(session, place, &first.id))).await;
     let mut members = members.into_iter().collect::<Result<Vec<_>, _>>()?;
     let examined = places.iter().zip(&members).filter(|(_, member)| member.own.is_some());

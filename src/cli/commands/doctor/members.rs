@@ -44,8 +44,15 @@ pub(in crate::cli::commands) struct Place {
 pub(in crate::cli::commands) struct Found {
     pub(in crate::cli::commands) view: View,
     pub(in crate::cli::commands) places: Vec<Place>,
-    pub(in crate::cli::commands) silent: Vec<(Endpoint, String)>,
+    pub(in crate::cli::commands) silent: Vec<Silent>,
     pub(super) strangers: Vec<Stranger>,
+}
+
+/// A named endpoint that does not answer.
+#[derive(Debug, Clone)]
+pub(in crate::cli::commands) struct Silent {
+    pub(in crate::cli::commands) url: String,
+    pub(in crate::cli::commands) why: String,
 }
 
 /// A store at a named endpoint that does not belong to the cluster.
@@ -65,6 +72,12 @@ struct Who {
     cluster_id: String,
     #[serde(default)]
     alarms: Vec<String>,
+}
+
+/// A named endpoint that answered.
+struct Responder<'a> {
+    who: Who,
+    endpoint: &'a Endpoint,
 }
 
 impl Who {
@@ -87,18 +100,21 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
     let status = Request::new(Method::Get, "/v1/status");
     let named = session.client.endpoints();
     let answers = join_all(named.iter().map(|endpoint| session.client.send_to(endpoint, &status))).await;
-    let (mut here, mut silent): (Vec<(Who, Endpoint)>, _) = (Vec::new(), Vec::new());
+    let (mut here, mut silent): (Vec<Responder<'_>>, _) = (Vec::new(), Vec::new());
     let mut denials = Vec::new();
     for (endpoint, answer) in named.iter().zip(answers) {
         match answer.and_then(|answer| answer.json::<Who>()) {
-            Ok(who) if here.iter().any(|(known, _)| known.id == who.id && known.cluster_id == who.cluster_id) => {}
-            Ok(who) => here.push((who, endpoint.clone())),
+            Ok(who)
+                if here
+                    .iter()
+                    .any(|Responder { who: known, .. }| known.id == who.id && known.cluster_id == who.cluster_id) => {}
+            Ok(who) => here.push(Responder { who, endpoint }),
             Err(error) if error.kind() == Kind::Denied => denials.push((endpoint, error)),
-            Err(error) => silent.push((endpoint.clone(), unless_denied(error)?)),
+            Err(error) => silent.push(Silent { url: endpoint.base().to_owned(), why: unless_denied(error)? }),
         }
     }
     // Who is cut off takes the others for lost.
-    here.sort_by_key(|(who, _)| (!who.is_leader, who.leader.is_none()));
+    here.sort_by_key(|Responder { who, .. }| (!who.is_leader, who.leader.is_none()));
     let mut view = choose_cluster(session, &here).await?;
     for member in &mut view.members {
         if let Some(url) = resolve_wildcard(&member.client_url, &member.peer_url) {
@@ -112,9 +128,9 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
         return Err(denial.into());
     }
     let strangers = here
-        .extract_if(.., |(who, _)| who.cluster_id != view.id)
-        .filter(|(who, _)| who.is_misplaced() || !view.members.is_empty())
-        .map(|(who, endpoint)| Stranger {
+        .extract_if(.., |Responder { who, .. }| who.cluster_id != view.id)
+        .filter(|Responder { who, .. }| who.is_misplaced() || !view.members.is_empty())
+        .map(|Responder { who, endpoint }| Stranger {
             url: endpoint.base().to_owned(),
             is_misplaced: who.is_misplaced(),
             cluster_id: who.cluster_id,
@@ -122,11 +138,14 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
         .collect();
     view.members.sort_by(|a, b| a.name.cmp(&b.name));
     let place = |member: &Known| {
-        let named = here.iter().find(|(who, _)| who.id == member.id).map(|(_, endpoint)| Ok(endpoint.clone()));
-        Place { endpoint: named.unwrap_or_else(|| told(session, member, &silent)), member: member.clone() }
+        let named = here.iter().find(|one| one.who.id == member.id).map(|one| Ok(one.endpoint.clone()));
+        Place {
+            endpoint: named.unwrap_or_else(|| advertised_endpoint(session, member, &silent)),
+            member: member.clone(),
+        }
     };
     let places = view.members.iter().map(place).collect();
-    silent.retain(|(endpoint, _)| !view.members.iter().any(|member| member.client_url == endpoint.base()));
+    silent.retain(|silent| !view.members.iter().any(|member| member.client_url == silent.url));
     Ok(Found { view, places, silent, strangers })
 }
 
@@ -140,13 +159,13 @@ pub(super) fn resolve_wildcard(client_url: &str, peer_url: &str) -> Option<Strin
 
 /// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk
 /// may have founded a cluster of one, where it leads and sees nothing wrong.
-async fn choose_cluster(session: &Session, answers: &[(Who, Endpoint)]) -> Result<View, CliError> {
+async fn choose_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<View, CliError> {
     let mut largest = View::default();
-    for (who, endpoint) in answers {
+    for Responder { who, endpoint } in answers {
         if who.cluster_id == largest.id {
             continue;
         }
-        let Some(view) = view(session, std::iter::once(endpoint)).await? else { continue };
+        let Some(view) = view(session, std::iter::once(*endpoint)).await? else { continue };
         let is_stray = who.is_misplaced() && view.members.len() == 1;
         if !is_stray && view.members.len() > largest.members.len() {
             largest = view;
@@ -184,10 +203,9 @@ pub(in crate::cli::commands) fn unless_denied(error: Error) -> Result<String, Cl
     }
 }
 
-/// Where others are told to find it.
-fn told(session: &Session, member: &Known, silent: &[(Endpoint, String)]) -> Result<Endpoint, String> {
+fn advertised_endpoint(session: &Session, member: &Known, silent: &[Silent]) -> Result<Endpoint, String> {
     let url = member.client_url.as_str();
-    if let Some((_, why)) = silent.iter().find(|(endpoint, _)| endpoint.base() == url) {
+    if let Some(Silent { why, .. }) = silent.iter().find(|silent| silent.url == url) {
         return Err(why.clone());
     }
     if url.is_empty() {

@@ -23,10 +23,14 @@ impl Page {
         of_name.filter(|(sample, _)| labels.iter().all(|label| sample.contains(label))).map(|(_, value)| value).sum()
     }
 
-    /// How many observations a histogram has, and how many of them are above a bound that it has.
-    pub(super) fn above(&self, histogram: &str, bound: &str) -> (f64, f64) {
-        let all = self.value(&format!("{histogram}_count"));
-        (all, all - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}")))
+    /// The number of a histogram's observations.
+    pub(super) fn count(&self, histogram: &str) -> f64 {
+        self.value(&format!("{histogram}_count"))
+    }
+
+    /// `bound` must be the bound of one of the histogram's buckets.
+    pub(super) fn count_above(&self, histogram: &str, bound: &str) -> f64 {
+        self.count(histogram) - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}"))
     }
 }
 
@@ -42,6 +46,6 @@ mod tests {
         );
         assert_eq!((page.value("b"), page.value("c")), (0.5, 0.0));
         assert_eq!((page.sum("a_total", &["x=\"1\""]), page.sum("a_total", &["x=\"1\"", "y=\"2\""])), (7.0, 3.0));
-        assert_eq!(page.above("h", "0.1"), (9.0, 2.0));
+        assert_eq!((page.count("h"), page.count_above("h", "0.1")), (9.0, 2.0));
     }
 }

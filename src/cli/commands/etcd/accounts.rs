@@ -4,14 +4,15 @@
 //! only whom the import itself logs in as is known. Invariants: who and what was here before stays as it was; what
 //! was made here is what is there at the cut-over, so that a right taken away there meanwhile is gone here, too.
 
-use super::{Halt, Run, of_source, of_target, patiently};
+use super::clusters::Clusters;
 use crate::cli::exit::CliError;
 use crate::cli::output::Out;
 use crate::cli::session::note;
 use crate::client::etcd::pb::authpb::Permission;
-use crate::client::etcd::{EtcdError, Login};
+use crate::client::etcd::{Etcd, EtcdError, Login};
 use crate::env::Entropy as _;
 use crate::env::SystemEntropy;
+use bytes::Bytes;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,14 +123,11 @@ impl Told {
     }
 }
 
-type Permissions = BTreeMap<(Vec<u8>, Vec<u8>), i32>;
+/// Permissions by the start and end of their range.
+type Permissions = BTreeMap<(Bytes, Bytes), Permission>;
 
-fn sorted(permissions: &[Permission]) -> Permissions {
-    permissions.iter().map(|one| ((one.key.to_vec(), one.range_end.to_vec()), one.perm_type)).collect()
-}
-
-fn permission(((key, range_end), perm_type): (&(Vec<u8>, Vec<u8>), &i32)) -> Permission {
-    Permission { perm_type: *perm_type, key: key.clone().into(), range_end: range_end.clone().into() }
+fn index_by_range(permissions: Vec<Permission>) -> Permissions {
+    permissions.into_iter().map(|one| ((one.key.clone(), one.range_end.clone()), one)).collect()
 }
 
 /// 256 bits that are told to nobody.
@@ -137,96 +135,92 @@ fn unknown() -> String {
     (0..4).map(|_| format!("{:016x}", SystemEntropy.next_u64())).collect()
 }
 
-macro_rules! there {
-    ($self:ident . $($call:tt)+) => {
-        patiently!($self.clock, $self.source, of_source, $self.source.$($call)+)
-    };
-}
-macro_rules! here {
-    ($self:ident . $($call:tt)+) => {
-        patiently!($self.clock, $self.target, of_target, $self.target.$($call)+)?.map_err(of_target)
-    };
-}
-
-impl Run {
+impl Accounts {
     /// Makes here what is there; called again, it follows what has changed there since.
-    pub(super) async fn copy_accounts(&mut self) -> Result<(), Halt> {
-        if self.accounts.without {
+    pub(super) async fn copy(&mut self, clusters: &mut Clusters) -> Result<(), CliError> {
+        if self.without {
             return Ok(());
         }
-        let (users, roles) = match (there!(self.users())?, there!(self.roles())?) {
-            (Ok(users), Ok(roles)) => (users, roles),
-            (Err(EtcdError::Denied { .. }), _) | (_, Err(EtcdError::Denied { .. })) => {
-                note("users and roles are not copied: reading them there takes the role root");
-                self.accounts.told = Told::default();
-                return Ok(());
-            }
-            (Err(error), _) | (_, Err(error)) => return Err(of_source(error).into()),
-        };
+        let (users, roles) =
+            match (clusters.source.retry(Etcd::users).await?, clusters.source.retry(Etcd::roles).await?) {
+                (Ok(users), Ok(roles)) => (users, roles),
+                (Err(EtcdError::Denied { .. }), _) | (_, Err(EtcdError::Denied { .. })) => {
+                    note("users and roles are not copied: reading them there takes the role root");
+                    self.told = Told::default();
+                    return Ok(());
+                }
+                (Err(error), _) | (_, Err(error)) => return Err(clusters.source.explain(error)),
+            };
         let mut told = Told::default();
         for name in &roles {
-            if let Some(role) = self.copy_role(name).await? {
+            if let Some(role) = self.copy_role(clusters, name).await? {
                 told.roles.push(role);
             }
         }
         for name in &users {
-            if let Some(user) = self.copy_user(name).await? {
+            if let Some(user) = self.copy_user(clusters, name).await? {
                 told.users.push(user);
             }
         }
-        for gone in self.accounts.users.clone().iter().filter(|name| !users.contains(name)) {
-            here!(self.delete_user(gone))?;
-            self.accounts.users.remove(gone);
+        for gone in self.users.clone().iter().filter(|name| !users.contains(name)) {
+            clusters.target.call(async |etcd| etcd.delete_user(gone).await).await?;
+            self.users.remove(gone);
         }
-        for gone in self.accounts.roles.clone().iter().filter(|name| !roles.contains(name)) {
-            here!(self.delete_role(gone))?;
-            self.accounts.roles.remove(gone);
+        for gone in self.roles.clone().iter().filter(|name| !roles.contains(name)) {
+            clusters.target.call(async |etcd| etcd.delete_role(gone).await).await?;
+            self.roles.remove(gone);
         }
-        self.accounts.told = told;
+        self.told = told;
         Ok(())
     }
 
-    async fn copy_role(&mut self, name: &str) -> Result<Option<RoleTold>, Halt> {
-        let Some(wanted) = there!(self.permissions(name))?.map_err(of_source)? else { return Ok(None) };
-        if here!(self.add_role(name))? {
-            self.accounts.roles.insert(name.to_owned());
+    async fn copy_role(&mut self, clusters: &mut Clusters, name: &str) -> Result<Option<RoleTold>, CliError> {
+        let Some(wanted) = clusters.source.call(async |etcd| etcd.permissions(name).await).await? else {
+            return Ok(None);
+        };
+        if clusters.target.call(async |etcd| etcd.add_role(name).await).await? {
+            self.roles.insert(name.to_owned());
         }
         // `root` may do everything, whatever is granted to it.
-        let wanted = if name == ROOT { Permissions::new() } else { sorted(&wanted) };
-        let had = if name == ROOT { Vec::new() } else { here!(self.permissions(name))?.unwrap_or_default() };
-        let had = sorted(&had);
+        let wanted = if name == ROOT { Permissions::new() } else { index_by_range(wanted) };
+        let had = if name == ROOT {
+            Vec::new()
+        } else {
+            clusters.target.call(async |etcd| etcd.permissions(name).await).await?.unwrap_or_default()
+        };
+        let had = index_by_range(had);
         let told = |outcome| Ok(Some(RoleTold { name: name.to_owned(), permissions: wanted.len(), outcome }));
-        if !self.accounts.roles.contains(name) {
+        if !self.roles.contains(name) {
             return told(if had == wanted { Outcome::Kept } else { Outcome::Differs });
         }
-        for gone in had.iter().filter(|(range, _)| !wanted.contains_key(*range)) {
-            here!(self.forbid(name, permission(gone)))?;
+        for (_, gone) in had.iter().filter(|(range, _)| !wanted.contains_key(*range)) {
+            clusters.target.call(async |etcd| etcd.forbid(name, gone.clone()).await).await?;
         }
-        for given in wanted.iter().filter(|(range, access)| had.get(*range) != Some(*access)) {
-            here!(self.permit(name, permission(given)))?;
+        for (_, given) in wanted.iter().filter(|(range, permission)| had.get(*range) != Some(*permission)) {
+            clusters.target.call(async |etcd| etcd.permit(name, given.clone()).await).await?;
         }
         told(Outcome::Copied)
     }
 
-    async fn copy_user(&mut self, name: &str) -> Result<Option<UserTold>, Halt> {
-        let Some(wanted) = there!(self.roles_of(name))?.map_err(of_source)? else { return Ok(None) };
-        let password = self.accounts.known_password(name);
+    async fn copy_user(&mut self, clusters: &mut Clusters, name: &str) -> Result<Option<UserTold>, CliError> {
+        let Some(wanted) = clusters.source.call(async |etcd| etcd.roles_of(name).await).await? else { return Ok(None) };
+        let password = self.known_password(name);
         let outcome = if password.is_some() { Outcome::Copied } else { Outcome::NeedsPassword };
         let password = password.unwrap_or_else(unknown);
-        if here!(self.add_user(name, password.clone()))? {
-            self.accounts.users.insert(name.to_owned());
+        if clusters.target.call(async |etcd| etcd.add_user(name, password.clone()).await).await? {
+            self.users.insert(name.to_owned());
         }
-        let had = here!(self.roles_of(name))?.unwrap_or_default();
+        let had = clusters.target.call(async |etcd| etcd.roles_of(name).await).await?.unwrap_or_default();
         let told = |outcome, roles| Ok(Some(UserTold { name: name.to_owned(), roles, outcome }));
-        if !self.accounts.users.contains(name) {
+        if !self.users.contains(name) {
             let same = had.iter().collect::<BTreeSet<_>>() == wanted.iter().collect::<BTreeSet<_>>();
             return told(if same { Outcome::Kept } else { Outcome::Differs }, had);
         }
         for gone in had.iter().filter(|role| !wanted.contains(role)) {
-            here!(self.take_role(name, gone))?;
+            clusters.target.call(async |etcd| etcd.take_role(name, gone).await).await?;
         }
         for given in wanted.iter().filter(|role| !had.contains(role)) {
-            here!(self.give_role(name, given))?;
+            clusters.target.call(async |etcd| etcd.give_role(name, given).await).await?;
         }
         told(outcome, wanted)
     }

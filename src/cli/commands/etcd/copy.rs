@@ -1,10 +1,12 @@
 //! Every key as it was at one revision, page by page, and the writes that both passes and changes come to.
 
-use super::{Halt, Run, of_source, of_target, patiently};
+use super::accounts::Accounts;
+use super::clusters::{Clusters, Halt};
+use super::leases::Leases;
 use crate::cli::exit::CliError;
 use crate::cli::progress::Progress;
 use crate::cli::session::note;
-use crate::client::etcd::{EtcdError, Write};
+use crate::client::etcd::{Etcd, EtcdError, Write};
 use crate::model::key::REVISION_KEY;
 use crate::node::restore::REVISION_BUMP;
 use bytes::Bytes;
@@ -24,11 +26,24 @@ const LEASE_TRIES_MAX: u32 = 5;
 const RAISE_TRIES_MAX: u32 = 6;
 const RAISE_PAUSE: Duration = Duration::from_millis(500);
 
+/// The state of one import.
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) clusters: Clusters,
+    pub(super) leases: Leases,
+    pub(super) accounts: Accounts,
+    pub(super) until_synced: bool,
+    /// There may be keys here that the source does not have.
+    pub(super) sweep: bool,
+    pub(super) copied: u64,
+    pub(super) changes: u64,
+}
+
 impl Run {
     /// Raises the revision here far above the source's, because clients that move over still hold the source's revisions.
     async fn raise_revision(&mut self) -> Result<(), Halt> {
-        let (_, there) = patiently!(self.clock, self.source, of_source, self.source.count())?.map_err(of_source)?;
-        let (_, here) = patiently!(self.clock, self.target, of_target, self.target.count())?.map_err(of_target)?;
+        let (_, there) = self.clusters.source.call(Etcd::count).await?;
+        let (_, here) = self.clusters.target.call(Etcd::count).await?;
         let wanted = there.saturating_add(REVISION_BUMP);
         // An earlier pass, or an earlier import, has gone far enough.
         if here > wanted - REVISION_BUMP / 2 {
@@ -37,7 +52,7 @@ impl Run {
         let mut why = "not all members run 0.3 or later".to_owned();
         for _ in 0..RAISE_TRIES_MAX {
             let put = || vec![Write::Put { key: REVISION_KEY.into(), value: wanted.to_string().into(), lease: 0 }];
-            let reached = match patiently!(self.clock, self.target, of_target, self.target.write(put()))? {
+            let reached = match self.clusters.target.retry(async |etcd| etcd.write(put()).await).await? {
                 Ok(reached) => reached,
                 Err(error) => {
                     why = error.to_string();
@@ -59,15 +74,14 @@ impl Run {
 
     /// Copies everything, users and roles first, and answers as of which revision.
     pub(super) async fn copy(&mut self) -> Result<i64, Halt> {
-        self.copy_accounts().await?;
+        self.accounts.copy(&mut self.clusters).await?;
         self.raise_revision().await?;
-        self.take_leases().await?;
+        self.leases.copy_all(&mut self.clusters).await?;
         let (mut start, mut revision, mut limit) = (Bytes::from_static(b"\0"), 0, PAGE_KEYS_FIRST);
         let mut progress: Option<Progress> = None;
         loop {
-            let all = || (start.clone(), None);
-            let page = patiently!(self.clock, self.source, of_source, self.source.page(all(), revision, limit, false))?;
-            let page = page.map_err(|error| self.read_failed(error))?;
+            let read = async |etcd: &Etcd| etcd.page((start.clone(), None), revision, limit, false).await;
+            let page = self.clusters.source.retry(read).await?.map_err(|error| self.read_failed(error))?;
             if revision == 0 {
                 revision = page.revision;
             }
@@ -86,7 +100,7 @@ impl Run {
             self.write(writes).await?;
             self.copied += u64::try_from(count).unwrap_or_default();
             bar.add(count);
-            self.renew_leases().await?;
+            self.leases.renew_due(&mut self.clusters).await?;
             let Some(end) = end else { return Ok(revision) };
             start = end;
             limit = if bytes > PAGE_BYTES { limit / 2 } else { limit * 2 }.clamp(1, PAGE_KEYS_MAX);
@@ -96,7 +110,7 @@ impl Run {
     pub(super) fn read_failed(&self, error: EtcdError) -> Halt {
         match error {
             EtcdError::Compacted { .. } => Halt::Again("the etcd has compacted what was to be read next".to_owned()),
-            error => of_source(error).into(),
+            error => self.clusters.source.explain(error).into(),
         }
     }
 
@@ -109,9 +123,8 @@ impl Run {
     ) -> Result<(), Halt> {
         let there: BTreeSet<Bytes> = there.collect();
         loop {
-            let range = || (start.clone(), end.clone());
-            let page = patiently!(self.clock, self.target, of_target, self.target.page(range(), 0, 1_000, true))?;
-            let page = page.map_err(of_target)?;
+            let read = async |etcd: &Etcd| etcd.page((start.clone(), end.clone()), 0, 1_000, true).await;
+            let page = self.clusters.target.call(read).await?;
             let next = page.kvs.last().filter(|_| page.more).map(|kv| behind(&kv.key));
             let mut writes = Vec::new();
             for kv in page.kvs.into_iter().filter(|kv| !there.contains(&kv.key)) {
@@ -143,25 +156,25 @@ impl Run {
             for write in &mut writes {
                 if let Write::Put { lease, .. } = write
                     && *lease != 0
-                    && !self.take_lease(*lease).await?
+                    && !self.leases.copy(&mut self.clusters, *lease).await?
                 {
                     // It has ended there, so that the key's deletion is among the changes to come.
                     *lease = 0;
                 }
             }
-            let sent = patiently!(self.clock, self.target, of_target, self.target.write(writes.clone()))?;
+            let sent = self.clusters.target.retry(async |etcd| etcd.write(writes.clone()).await).await?;
             match sent {
                 Ok(_) => return Ok(()),
-                Err(EtcdError::LeaseNotFound { .. }) => self.drop_leases(&writes).await?,
+                Err(EtcdError::LeaseNotFound { .. }) => self.leases.copy_again(&mut self.clusters, &writes).await?,
                 Err(EtcdError::Refused { endpoint, message }) => {
                     let largest = writes.iter().max_by_key(|write| write.bytes());
                     let of = largest.map(|write| {
                         format!(" (the largest of these keys, with {} bytes: {})", write.bytes(), shown(write.key()))
                     });
                     let message = format!("{message}{}", of.unwrap_or_default());
-                    return Err(of_target(EtcdError::Refused { endpoint, message }).into());
+                    return Err(self.clusters.target.explain(EtcdError::Refused { endpoint, message }).into());
                 }
-                Err(error) => return Err(of_target(error).into()),
+                Err(error) => return Err(self.clusters.target.explain(error).into()),
             }
         }
         Err(CliError::other("leases end faster than they can be copied").into())

@@ -1,12 +1,12 @@
 //! The changes from the copied revision on, until the cut-over.
 
-use super::copy::{TXN_BYTES_MAX, TXN_WRITES_MAX};
-use super::{Ended, Halt, Run, of_source, of_target, patiently};
-use crate::cli::commands::watch::Signals;
+use super::clusters::Halt;
+use super::copy::{Run, TXN_BYTES_MAX, TXN_WRITES_MAX};
 use crate::cli::session::note;
+use crate::cli::signals::Signals;
 use crate::client::etcd::pb::mvccpb::Event;
 use crate::client::etcd::pb::mvccpb::event::EventType;
-use crate::client::etcd::{Change, Changes, EtcdError, Write};
+use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
 use crate::env::Clock;
 use std::time::Duration;
 
@@ -15,6 +15,12 @@ const LOOK: Duration = Duration::from_millis(500);
 const TOLD_EVERY: Duration = Duration::from_secs(10);
 /// Releases from which word on progress never overtakes events; there was a flaw before.
 const PROGRESS_HOLDS: &[(u32, u32, u32)] = &[(3, 4, 25), (3, 5, 8)];
+
+/// How far a finished import came.
+pub(super) struct Ended {
+    pub(super) source_revision: i64,
+    pub(super) revision: i64,
+}
 
 /// How far both were when that was told last.
 #[derive(Default)]
@@ -48,7 +54,7 @@ impl Run {
         let goal = self.source_revision().await?;
         let mut state = State { applied: copied, goal, synced: false, cutting_over: false };
         let mut changes = self.watch(copied).await?;
-        let (mut told_at, mut told) = (self.clock.monotonic(), Told::default());
+        let (mut told_at, mut told) = (self.clusters.clock.monotonic(), Told::default());
         loop {
             if state.applied >= state.goal {
                 if self.until_synced || state.cutting_over {
@@ -63,7 +69,7 @@ impl Run {
                 }
             }
             tokio::select! {
-                _ = signals.stop(), if !state.cutting_over => {
+                _ = signals.next(), if !state.cutting_over => {
                     state.cutting_over = true;
                     state.goal = self.source_revision().await?;
                     note(&format!("cutting over: waiting for revision {} of the etcd", state.goal));
@@ -71,8 +77,8 @@ impl Run {
                 change = changes.next() => self.changed(change, &mut state, &mut changes).await?,
                 () = tokio::time::sleep(LOOK) => changes.ask_progress(),
             }
-            self.renew_leases().await?;
-            let now = self.clock.monotonic();
+            self.leases.renew_due(&mut self.clusters).await?;
+            let now = self.clusters.clock.monotonic();
             if now.saturating_sub(told_at) >= TOLD_EVERY {
                 told_at = now;
                 let there = self.source_revision().await?;
@@ -98,7 +104,7 @@ impl Run {
                 Ok(())
             }
             Ok(Change::Progress(revision)) => {
-                if progress_holds(&self.about.version) {
+                if progress_holds(&self.clusters.source.about.version) {
                     state.applied = state.applied.max(revision);
                 }
                 Ok(())
@@ -109,7 +115,7 @@ impl Run {
             }
             Err(EtcdError::LoggedOut { .. }) => {
                 tokio::time::sleep(LOOK).await;
-                self.source.look_elsewhere().await;
+                self.clusters.source.etcd.look_elsewhere().await;
                 *changes = self.watch(state.applied).await?;
                 Ok(())
             }
@@ -119,13 +125,12 @@ impl Run {
 
     /// From behind this revision.
     async fn watch(&mut self, revision: i64) -> Result<Changes, Halt> {
-        let changes = patiently!(self.clock, self.source, of_source, self.source.watch(revision + 1))?;
+        let changes = self.clusters.source.retry(async |etcd| etcd.watch(revision + 1).await).await?;
         changes.map_err(|error| self.read_failed(error))
     }
 
     async fn source_revision(&mut self) -> Result<i64, Halt> {
-        let counted = patiently!(self.clock, self.source, of_source, self.source.count())?;
-        Ok(counted.map_err(of_source)?.1)
+        Ok(self.clusters.source.call(Etcd::count).await?.1)
     }
 
     /// Writes what was written there, whole revisions together as far as a transaction reaches; answers the last.
@@ -155,9 +160,9 @@ impl Run {
     }
 
     async fn cut_over(&mut self, state: &State) -> Result<Ended, Halt> {
-        self.copy_accounts().await?;
-        self.renew_all_leases().await?;
-        let here = patiently!(self.clock, self.target, of_target, self.target.count())?.map_err(of_target)?;
+        self.accounts.copy(&mut self.clusters).await?;
+        self.leases.renew_all(&mut self.clusters).await?;
+        let here = self.clusters.target.call(Etcd::count).await?;
         Ok(Ended { source_revision: state.applied, revision: here.1 })
     }
 }

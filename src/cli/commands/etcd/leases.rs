@@ -4,8 +4,8 @@
 //! Until the cut-over its owner renews it there, and so this does here; from then on the owner has a whole
 //! TTL to come over.
 
-use super::{Halt, Run, of_source, of_target, patiently};
-use crate::client::etcd::Write;
+use super::clusters::{Clusters, Halt};
+use crate::client::etcd::{Etcd, Write};
 use crate::env::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,97 +25,72 @@ impl Leases {
         self.held.len()
     }
 
-    pub(super) fn forget(&mut self, id: i64) {
-        self.held.remove(&id);
-    }
-
-    fn hold(&mut self, id: i64, ttl: i64, now: Duration) {
-        self.held.insert(id, (ttl, now + third(ttl)));
-    }
-
-    fn due(&self, now: Duration) -> bool {
-        self.held.values().any(|(_, due)| *due <= now)
-    }
-}
-
-fn third(ttl: i64) -> Duration {
-    Duration::from_secs(u64::try_from(ttl).unwrap_or(0)) / 3
-}
-
-impl Run {
     /// All leases that there are, also those that no key hangs on yet.
-    pub(super) async fn take_leases(&mut self) -> Result<(), Halt> {
-        for id in self.living().await? {
-            self.take_lease(id).await?;
-            self.renew_leases().await?;
+    pub(super) async fn copy_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
+        for id in list_living(clusters).await? {
+            self.copy(clusters, id).await?;
+            self.renew_due(clusters).await?;
         }
         Ok(())
     }
 
-    async fn living(&mut self) -> Result<BTreeSet<i64>, Halt> {
-        let living = patiently!(self.clock, self.source, of_source, self.source.leases())?;
-        Ok(living.map_err(of_source)?.into_iter().collect())
-    }
-
     /// Has a lease here as it is there; false if it has ended there.
-    pub(super) async fn take_lease(&mut self, id: i64) -> Result<bool, Halt> {
-        if self.leases.held.contains_key(&id) {
+    pub(super) async fn copy(&mut self, clusters: &mut Clusters, id: i64) -> Result<bool, Halt> {
+        if self.held.contains_key(&id) {
             return Ok(true);
         }
-        let granted = patiently!(self.clock, self.source, of_source, self.source.granted(id))?;
-        let Some(ttl) = granted.map_err(of_source)? else { return Ok(false) };
-        patiently!(self.clock, self.target, of_target, self.target.grant(id, ttl))?.map_err(of_target)?;
-        self.leases.hold(id, ttl, self.clock.monotonic());
+        let Some(ttl) = clusters.source.call(async |etcd| etcd.granted(id).await).await? else { return Ok(false) };
+        clusters.target.call(async |etcd| etcd.grant(id, ttl).await).await?;
+        self.held.insert(id, (ttl, clusters.clock.monotonic() + third(ttl)));
         Ok(true)
     }
 
     /// Renews what is due and lives there; ends what has ended there.
-    pub(super) async fn renew_leases(&mut self) -> Result<(), Halt> {
-        let now = self.clock.monotonic();
-        if now < self.leases.next || !self.leases.due(now) {
+    pub(super) async fn renew_due(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
+        let now = clusters.clock.monotonic();
+        if now < self.next || self.held.values().all(|(_, due)| *due > now) {
             return Ok(());
         }
-        self.leases.next = now + ROUND;
-        let living = self.living().await?;
-        let ended: Vec<i64> = self.leases.held.keys().copied().filter(|id| !living.contains(id)).collect();
+        self.next = now + ROUND;
+        let living = list_living(clusters).await?;
+        let ended: Vec<i64> = self.held.keys().copied().filter(|id| !living.contains(id)).collect();
         for id in ended {
-            patiently!(self.clock, self.target, of_target, self.target.revoke(id))?.map_err(of_target)?;
-            self.leases.forget(id);
+            clusters.target.call(async |etcd| etcd.revoke(id).await).await?;
+            self.held.remove(&id);
         }
-        let due = self.leases.held.iter().filter(|(_, (_, due))| *due <= now).map(|(id, _)| *id).collect();
-        self.renew(due).await
+        let due = self.held.iter().filter(|(_, (_, due))| *due <= now).map(|(id, _)| *id).collect();
+        self.renew(clusters, due).await
     }
 
     /// Gives every lease its whole TTL, for its owner to come over.
-    pub(super) async fn renew_all_leases(&mut self) -> Result<(), Halt> {
-        let living = self.living().await?;
+    pub(super) async fn renew_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
+        let living = list_living(clusters).await?;
         for id in &living {
-            self.take_lease(*id).await?;
+            self.copy(clusters, *id).await?;
         }
-        self.renew(living.into_iter().filter(|id| self.leases.held.contains_key(id)).collect()).await
+        self.renew(clusters, living.into_iter().filter(|id| self.held.contains_key(id)).collect()).await
     }
 
     /// After one of the leases of these writes was not known here: it has ended there, too, or another pass
     /// is needed, since keys went with it.
-    pub(super) async fn drop_leases(&mut self, writes: &[Write]) -> Result<(), Halt> {
+    pub(super) async fn copy_again(&mut self, clusters: &mut Clusters, writes: &[Write]) -> Result<(), Halt> {
         for write in writes {
             let Write::Put { lease, .. } = write else { continue };
-            if *lease != 0 && self.leases.held.remove(lease).is_some() && self.take_lease(*lease).await? {
+            if *lease != 0 && self.held.remove(lease).is_some() && self.copy(clusters, *lease).await? {
                 return Err(Halt::Again(format!("lease {lease:x} ended here before it was renewed")));
             }
         }
         Ok(())
     }
 
-    async fn renew(&mut self, ids: Vec<i64>) -> Result<(), Halt> {
+    async fn renew(&mut self, clusters: &mut Clusters, ids: Vec<i64>) -> Result<(), Halt> {
         if ids.is_empty() {
             return Ok(());
         }
-        let renewed = patiently!(self.clock, self.target, of_target, self.target.keep_alive(ids.clone()))?;
-        let ended = renewed.map_err(of_target)?;
-        let now = self.clock.monotonic();
+        let ended = clusters.target.call(async |etcd| etcd.keep_alive(ids.clone()).await).await?;
+        let now = clusters.clock.monotonic();
         for id in ids {
-            if let Some((ttl, due)) = self.leases.held.get_mut(&id) {
+            if let Some((ttl, due)) = self.held.get_mut(&id) {
                 *due = now + third(*ttl);
             }
         }
@@ -125,4 +100,12 @@ impl Run {
             None => Ok(()),
         }
     }
+}
+
+fn third(ttl: i64) -> Duration {
+    Duration::from_secs(u64::try_from(ttl).unwrap_or(0)) / 3
+}
+
+async fn list_living(clusters: &mut Clusters) -> Result<BTreeSet<i64>, Halt> {
+    Ok(clusters.source.call(Etcd::leases).await?.into_iter().collect())
 }

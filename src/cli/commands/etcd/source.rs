@@ -39,8 +39,8 @@ pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Lo
         return Err(CliError::Usage("--etcd-password-file is given beside a password: say one of them".to_owned()));
     }
     let instead = "--etcd-password-file FILE, or as --etcd-user NAME:PASSWORD";
-    let (name, password) = credentials::login(&user, args.etcd_password_file.as_deref(), instead)?;
-    Ok((endpoints, Login::Password { name, password }))
+    let login = credentials::read_login(&user, args.etcd_password_file.as_deref(), instead)?;
+    Ok((endpoints, Login::Password { name: login.name, password: login.untrimmed.unwrap_or(login.password) }))
 }
 
 /// The URL, and `NAME[:PASSWORD]` that stood in it. What belongs to a user never gets into an error.

@@ -1,18 +1,29 @@
-//! A lease that a member keeps alive for as long as our connection to it lives, so that it ends with this process however
-//! that ends.
+//! Requests about leases, and holding one: a member keeps the lease alive for as long as our connection lives, so it ends
+//! with this process however that ends.
 //!
 //! Invariant: who holds it hears in time that a member does not renew it any more, and can still go to another.
 
-use super::LEASES;
-use crate::cli::session::duration_text;
-use crate::client::{Body, Client, Error, Kind, Lines, Method, Request};
+use crate::cli::exit::CliError;
+use crate::cli::output::shown;
+use crate::client::{Client, Entry, Error, Kind, Lines, Method, Request, duration_text};
 use crate::env::host_time;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
+pub(super) const LEASES: &str = "/v1/leases";
 /// How long whoever ends may wait for that to be known: the connection's end and the TTL do the same.
 const REVOKE_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Lease {
+    pub(super) id: String,
+    pub(super) name: Option<String>,
+    pub(super) metadata: Option<Value>,
+    pub(super) ttl_ms: u64,
+    pub(super) remaining_ms: u64,
+    pub(super) keys: Option<Vec<Entry>>,
+}
 
 /// What a member says of a lease that it holds.
 #[derive(Debug, Deserialize)]
@@ -32,6 +43,17 @@ pub(in crate::cli::commands) enum Loss {
     Failed(Error),
 }
 
+/// Refuses an id that is not hexadecimal, because it could name another path.
+pub(super) fn lease_path(id: &str, action: &str) -> Result<String, CliError> {
+    if id.is_empty() || id.len() > 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Err(CliError::Usage(format!(
+            "{} is no lease: an id has 1 to 16 hexadecimal digits",
+            shown(id.as_bytes())
+        )));
+    }
+    Ok(format!("{LEASES}/{id}{action}"))
+}
+
 pub(in crate::cli::commands) fn grant_request(
     ttl: Duration,
     name: Option<&str>,
@@ -41,10 +63,7 @@ pub(in crate::cli::commands) fn grant_request(
     let request =
         Request::new(Method::Post, LEASES).with("ttl", duration_text(ttl)).maybe("name", name).maybe("id", id);
     match metadata {
-        Some(metadata) => {
-            let body = json!({ "metadata": metadata }).to_string();
-            request.header("Content-Type", "application/json").body(Body::Inline(body.into()))
-        }
+        Some(metadata) => request.json(&json!({ "metadata": metadata })),
         None => request,
     }
 }

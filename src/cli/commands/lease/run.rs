@@ -1,13 +1,12 @@
 //! `lease hold … -- COMMAND`: a lease, and keys on it, that are there while a command runs.
 
-use super::held::{Loss, grant_request, held, hold_request, revoked};
-use super::{Lease, path_of};
+use super::held::{Lease, Loss, grant_request, held, hold_request, lease_path, revoked};
 use crate::cli::args::{Assigned, LeaseHold};
 use crate::cli::exit::CliError;
 use crate::cli::guard::{Guarded, WITHOUT_END, told_apart};
 use crate::cli::session::{Session, note};
 use crate::cli::signals::Signals;
-use crate::client::{Body, Client, Error, Method, Request, form_of};
+use crate::client::{Client, Error, Method, Request, form_of};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ pub(super) async fn run(session: &mut Session, args: &LeaseHold) -> Result<(), C
 async fn with_lease(client: &Client, args: &LeaseHold) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     let known: Lease = match &args.id {
-        Some(id) => client.send(&Request::new(Method::Get, path_of(id, "")?)).await?.json()?,
+        Some(id) => client.send(&Request::new(Method::Get, lease_path(id, "")?)).await?.json()?,
         None => {
             client.send(&args.fence.guard(grant_request(args.ttl.unwrap_or(TTL), None, None, None))).await?.json()?
         }
@@ -60,9 +59,8 @@ impl Kept<'_> {
             return Ok(());
         }
         let puts: Vec<Value> = self.args.put.iter().map(|put| operation(put, &self.lease.id)).collect();
-        let body = json!({ "then": puts }).to_string();
-        let request = Request::new(Method::Post, "/v1/txn").header("Content-Type", "application/json");
-        self.client.send(&self.args.fence.guard(request.body(Body::Inline(body.into())))).await.map(drop)
+        let request = Request::new(Method::Post, "/v1/txn").json(&json!({ "then": puts }));
+        self.client.send(&self.args.fence.guard(request)).await.map(drop)
     }
 
     /// Whatever happens to members, for as long as the command runs.

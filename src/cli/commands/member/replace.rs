@@ -3,17 +3,20 @@
 //! Invariant: after the first request, the old member is named by id, so a repeated request cannot begin a second
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
-use super::{AS_SERVICE, CHANGE, MEMBERS};
 use crate::cli::args::MemberReplace;
-use crate::cli::commands::listing::{MODES, text};
+use crate::cli::commands::listing::text;
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, duration_text, note};
-use crate::client::{Answer, Error, Kind, Method, Request};
+use crate::cli::session::{Session, note};
+use crate::client::{Answer, Error, Kind, Method, Request, duration_text};
 use crate::env::host_time;
 use serde_json::Value;
 use std::time::Duration;
 
+pub(super) const MEMBERS: &str = "/v1/cluster/members";
+pub(super) const AS_SERVICE: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
+/// What the change itself may take, besides the wait for the learner.
+pub(super) const CHANGE: Duration = Duration::from_secs(10);
 /// Somebody has to go to the host and type the command.
 const WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
@@ -22,7 +25,7 @@ const STEP: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(300);
 
 pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) -> Result<(), CliError> {
-    let (mode, is_in_place) = (session.mode.among(MODES)?, args.name.is_none());
+    let (mode, is_in_place) = (session.mode.among(Mode::BASIC)?, args.name.is_none());
     if is_in_place {
         session.no_curl("replacing a member under its own name")?;
     }

@@ -2,9 +2,9 @@
 //!
 //! Invariant: each check has a connection of its own, and a time by which it is over.
 
+use crate::cli::args::Register;
 use crate::cli::exit::CliError;
 use crate::cli::instance::Address;
-use crate::cli::service_args::Register;
 use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
 use crate::net::tls::ClientFiles;
 use std::time::Duration;

@@ -5,11 +5,11 @@
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
-use super::next;
+use super::show::next_change;
 use crate::cli::args::{RunMode, Watch};
-use crate::cli::exit::{CliError, SIGNALLED, code_of};
+use crate::cli::exit::{CliError, code_of};
 use crate::cli::session::note;
-use crate::cli::signals::{Signals, number};
+use crate::cli::signals::{Signals, exit_code};
 use crate::client::{Follow, Followed, WatchEvent};
 use rustix::process::Signal;
 use std::pin::Pin;
@@ -45,8 +45,8 @@ async fn each(
 ) -> Result<(), CliError> {
     loop {
         let followed = tokio::select! {
-            stop = signals.next() => return Err(CliError::Told(SIGNALLED + number(stop))),
-            followed = next(follow) => followed?,
+            stop = signals.next() => return Err(CliError::Told(exit_code(stop))),
+            followed = next_change(follow) => followed?,
         };
         if let Followed::Events(events) = followed {
             for event in &events {
@@ -59,7 +59,7 @@ async fn each(
                     stop = signals.next() => stop,
                 };
                 child.stop(stop).await?;
-                return Err(CliError::Told(SIGNALLED + number(stop)));
+                return Err(CliError::Told(exit_code(stop)));
             }
         }
         reached(checkpoint, follow.position())?;
@@ -114,7 +114,7 @@ impl<'a> Coalescing<'a> {
             match happened {
                 Happened::Stopped(stop) => {
                     self.stop(stop).await?;
-                    return Err(CliError::Told(SIGNALLED + number(stop)));
+                    return Err(CliError::Told(exit_code(stop)));
                 }
                 Happened::Followed(followed) => {
                     if let Followed::Events(events) = followed
@@ -158,7 +158,7 @@ impl<'a> Coalescing<'a> {
             stop = signals.next() => Happened::Stopped(stop),
             status = ended => Happened::Ended(status?),
             () = quiet => Happened::Quiet,
-            followed = next(follow) => Happened::Followed(followed?),
+            followed = next_change(follow) => Happened::Followed(followed?),
         })
     }
 

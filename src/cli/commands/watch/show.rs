@@ -1,9 +1,10 @@
 //! Changes as lines on standard output, each as soon as it is known.
 
 use super::checkpoint::Checkpoint;
-use super::{Signals, next};
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Out, shown};
+use crate::cli::session::note;
+use crate::cli::signals::{Signals, exit_code};
 use crate::client::{Follow, Followed, WatchEvent};
 use owo_colors::Style;
 
@@ -16,8 +17,8 @@ pub(super) async fn show(
 ) -> Result<(), CliError> {
     loop {
         let followed = tokio::select! {
-            stop = signals.stop() => return Err(stop.exit()),
-            followed = next(follow) => followed?,
+            stop = signals.next() => return Err(CliError::Told(exit_code(stop))),
+            followed = next_change(follow) => followed?,
         };
         if let Followed::Events(events) = &followed {
             for event in events {
@@ -29,6 +30,18 @@ pub(super) async fn show(
             checkpoint.reached(position)?;
         }
     }
+}
+
+/// Waits for the next change. Reports reconnections and resets on standard error.
+pub(super) async fn next_change(follow: &mut Follow<'_>) -> Result<Followed, CliError> {
+    let followed = follow.next().await?;
+    if let Some(error) = follow.take_broken() {
+        note(&format!("watch: {error}; connected again"));
+    }
+    if let Followed::Reset(revision) = &followed {
+        note(&format!("watch: what came between was compacted; the state of revision {revision} follows"));
+    }
+    Ok(followed)
 }
 
 fn write(out: &mut Out, mode: Mode, event: &WatchEvent) -> Result<(), CliError> {

@@ -74,7 +74,7 @@ pub(super) fn handshakes(examined: &Examined) -> Vec<Finding> {
         .members
         .iter()
         .filter_map(|member| Some(finding(&member.known.name, &member.silence)?.of([&member.known.name])));
-    members.chain(examined.silent.iter().filter_map(|(endpoint, why)| finding(endpoint, why))).collect()
+    members.chain(examined.silent.iter().filter_map(|silent| finding(&silent.url, &silent.why))).collect()
 }
 
 /// Returns the remedy if a connection failed because of a certificate. The phrases are those of `net::tls`.

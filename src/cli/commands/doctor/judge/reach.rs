@@ -113,8 +113,8 @@ pub(super) fn members(examined: &Examined) -> Vec<Finding> {
     let has_leader = has_leader(examined);
     let mut findings: Vec<Finding> =
         examined.members.iter().filter_map(|member| missing(examined, member, has_leader)).collect();
-    for (endpoint, why) in examined.silent.iter().filter(|(_, why)| advise_on_handshake(why).is_none()) {
-        let problem = format!("no member answers at {endpoint}: {why}");
+    for silent in examined.silent.iter().filter(|silent| advise_on_handshake(&silent.why).is_none()) {
+        let problem = format!("no member answers at {}: {}", silent.url, silent.why);
         let advice = "if a member should run there, start it (`tenure serve`); otherwise correct --endpoints";
         findings.push(Finding::new(Level::Now, "endpoint", problem).advice(advice));
     }

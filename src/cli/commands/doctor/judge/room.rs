@@ -1,6 +1,5 @@
 //! What runs short: room for keys and files, the disk's time, and readers that do not keep up.
 
-use super::{percent, size};
 use crate::cli::commands::doctor::finding::{Finding, Level};
 use crate::cli::commands::doctor::look::{Examined, Own};
 use crate::node::config::parse;
@@ -89,7 +88,7 @@ pub(super) fn flushes(examined: &Examined) -> Vec<Finding> {
     const NAME: &str = "tenure_wal_fsync_duration_seconds";
     let (bound, told) = FLUSH_BOUND;
     let slow = |(name, own): (&str, &Own)| {
-        let (all, above) = own.after.above(NAME, bound);
+        let (all, above) = (own.after.count(NAME), own.after.count_above(NAME, bound));
         if all < FLUSHES_AT_LEAST || above < all * SLOW_SHARE {
             return None;
         }
@@ -169,4 +168,13 @@ pub(super) fn refusals(examined: &Examined) -> Vec<Finding> {
         Some(Finding::new(Level::Soon, "refused", problem).of([name]).advice(advice).command("tenure top --once"))
     };
     examined.own().filter_map(refusing).collect()
+}
+
+/// `3.2 GiB`, as other commands write sizes.
+fn size(bytes: u64) -> String {
+    indicatif::HumanBytes(bytes).to_string()
+}
+
+fn percent(part: u64, whole: u64) -> u64 {
+    part.saturating_mul(100).checked_div(whole).unwrap_or(0)
 }

@@ -3,7 +3,7 @@
 use super::judge;
 use crate::cli::commands::doctor::finding::{Finding, Level};
 use crate::cli::commands::doctor::look::{Certificate, Examined, Member, Own, Reading, Setting, Status};
-use crate::cli::commands::doctor::members::{Known, Stranger, resolve_wildcard};
+use crate::cli::commands::doctor::members::{Known, Silent, Stranger, resolve_wildcard};
 use crate::cli::commands::doctor::page::Page;
 use crate::node::config::KEYS;
 
@@ -114,7 +114,12 @@ fn who_is_missing_or_differs() {
         (|all| all.members[1].own = None, Level::Soon, "not-examined", "n2 was not looked at"),
         (|all| of(all, 3).status.leader = None, Level::Now, "cut-off", "n3 answers clients"),
         (|all| of(all, 2).status.alarms = vec!["corrupt".to_owned()], Level::Now, "corrupt", "n2"),
-        (|all| all.silent.push(("http://x:1".to_owned(), "refused".to_owned())), Level::Now, "endpoint", "x:1"),
+        (
+            |all| all.silent.push(Silent { url: "http://x:1".into(), why: "refused".into() }),
+            Level::Now,
+            "endpoint",
+            "x:1",
+        ),
         (
             |all| (all.members[2].known.lag_entries, all.members[2].lag_later) = (Some(5_000), Some(6_000)),
             Level::Soon,

@@ -1,8 +1,8 @@
-//! What can be typed about services that come and go. Definitions only: what they mean is in `commands`.
+//! The arguments of `register` and `discover`.
 
-use super::args::named_signal;
-use super::fence::Fence;
-use super::instance::{Address, Name};
+use super::shared::named_signal;
+use crate::cli::fence::Fence;
+use crate::cli::instance::{Address, Name};
 use crate::node::config::parse;
 use clap::Args;
 use rustix::process::Signal;
@@ -21,52 +21,52 @@ cannot be run. Members that cannot be reached do not keep COMMAND from running: 
 
 #[derive(Debug, Args)]
 #[command(after_help = REGISTER_HELP)]
-pub(super) struct Register {
+pub(in crate::cli) struct Register {
     /// The service, and which of its instances this is, such as web/1
     #[arg(value_name = "NAME/INSTANCE")]
-    pub(super) name: Name,
+    pub(in crate::cli) name: Name,
     /// Where it is: [SCHEME://]HOST:PORT[/PATH]
     #[arg(value_name = "ADDRESS")]
-    pub(super) address: Option<Address>,
+    pub(in crate::cli) address: Option<Address>,
     /// Registered only while this answers: an http or https URL with a status from 200 to 299, tcp://HOST:PORT by accepting
     /// a connection
     #[arg(long, value_name = "URL")]
-    pub(super) check: Option<Address>,
+    pub(in crate::cli) check: Option<Address>,
     /// Time between two checks
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "check")]
-    pub(super) every: Duration,
+    pub(in crate::cli) every: Duration,
     /// How long a check may take
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse::duration, requires = "check")]
-    pub(super) check_timeout: Duration,
+    pub(in crate::cli) check_timeout: Duration,
     /// How many checks in a row must fail until it counts
     #[arg(long, value_name = "COUNT", default_value = "2", value_parser = clap::value_parser!(u32).range(1..), requires = "check")]
-    pub(super) failures: u32,
+    pub(in crate::cli) failures: u32,
     /// Authorities to trust for an https check, as PEM [default: those of this system]
     #[arg(long, value_name = "FILE", requires = "check")]
-    pub(super) check_ca: Option<PathBuf>,
+    pub(in crate::cli) check_ca: Option<PathBuf>,
     /// Told to who looks for the service, such as version=1.4; may be given again
     #[arg(long, value_name = "KEY=VALUE", value_parser = meta)]
-    pub(super) meta: Vec<(String, String)>,
+    pub(in crate::cli) meta: Vec<(String, String)>,
     /// How long it stays registered while no member can be reached
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration)]
-    pub(super) ttl: Duration,
+    pub(in crate::cli) ttl: Duration,
     /// Do not wait if another instance has the name
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
-    pub(super) only_try: bool,
+    pub(in crate::cli) only_try: bool,
     /// Wait this long for the name, also while another instance lives [default: as long as a crashed one can have it]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(super) wait: Option<Duration>,
+    pub(in crate::cli) wait: Option<Duration>,
     /// Told to end by a signal, leave the register at once, but pass the signal on only after this time
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration, requires = "command")]
-    pub(super) drain: Duration,
+    pub(in crate::cli) drain: Duration,
     /// Between SIGTERM and SIGKILL for COMMAND if this command is killed
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
-    pub(super) grace: Duration,
+    pub(in crate::cli) grace: Duration,
     #[command(flatten)]
-    pub(super) fence: Fence,
+    pub(in crate::cli) fence: Fence,
     /// Run this, without a shell
     #[arg(last = true, value_name = "COMMAND")]
-    pub(super) command: Vec<OsString>,
+    pub(in crate::cli) command: Vec<OsString>,
 }
 
 fn meta(text: &str) -> Result<(String, String), String> {
@@ -91,35 +91,35 @@ is run or the program signalled, again and again until that succeeds.";
 
 #[derive(Debug, Args)]
 #[command(after_help = DISCOVER_HELP)]
-pub(super) struct Discover {
+pub(in crate::cli) struct Discover {
     /// Whose instances, such as web; without any, those of all services
     #[arg(value_name = "NAME", value_parser = Name::service)]
-    pub(super) services: Vec<String>,
+    pub(in crate::cli) services: Vec<String>,
     /// Also tell who comes and goes
     #[arg(long, conflicts_with = "template")]
-    pub(super) watch: bool,
+    pub(in crate::cli) watch: bool,
     /// Fill this template: to standard output, or with --to to a file whenever the instances change
     #[arg(long, value_name = "FILE", requires = "services")]
-    pub(super) template: Option<PathBuf>,
+    pub(in crate::cli) template: Option<PathBuf>,
     /// The file that is kept filled
     #[arg(long, value_name = "FILE", requires = "template")]
-    pub(super) to: Option<PathBuf>,
+    pub(in crate::cli) to: Option<PathBuf>,
     /// Fill it once, and end
     #[arg(long, requires = "to")]
-    pub(super) once: bool,
+    pub(in crate::cli) once: bool,
     /// Leave the file as it is while a service has fewer instances
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
-    pub(super) at_least: usize,
+    pub(in crate::cli) at_least: usize,
     /// Wait until nothing has changed for this long, at most ten times as long
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse::duration, requires = "to")]
-    pub(super) debounce: Duration,
+    pub(in crate::cli) debounce: Duration,
     /// Send this signal after each change of the file, such as HUP
     #[arg(long, value_name = "NAME", value_parser = named_signal, requires_all = ["pid_file", "to"])]
-    pub(super) signal: Option<Signal>,
+    pub(in crate::cli) signal: Option<Signal>,
     /// A file with the number of the process to signal
     #[arg(long, value_name = "FILE", requires = "signal")]
-    pub(super) pid_file: Option<PathBuf>,
+    pub(in crate::cli) pid_file: Option<PathBuf>,
     /// Run this after each change of the file, without a shell
     #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
-    pub(super) command: Vec<OsString>,
+    pub(in crate::cli) command: Vec<OsString>,
 }

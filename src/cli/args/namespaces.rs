@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum NamespaceCommand {
+pub(in crate::cli) enum NamespaceCommand {
     /// List namespaces, with what they have
     #[command(visible_alias = "ls")]
     List,
@@ -21,51 +21,51 @@ pub(super) enum NamespaceCommand {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct NamespaceName {
+pub(in crate::cli) struct NamespaceName {
     /// Its name: lower-case letters, digits and hyphens
     #[arg(value_name = "NAME")]
-    pub(super) name: String,
+    pub(in crate::cli) name: String,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct NamespaceSet {
+pub(in crate::cli) struct NamespaceSet {
     #[command(flatten)]
-    pub(super) of: NamespaceName,
+    pub(in crate::cli) of: NamespaceName,
     /// How many keys, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit(count))]
-    pub(super) max_keys: Option<Limit<u64>>,
+    pub(in crate::cli) max_keys: Option<Limit<u64>>,
     /// How many bytes, such as 64MiB [default: as the default namespace]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
-    pub(super) max_bytes: Option<u64>,
+    pub(in crate::cli) max_bytes: Option<u64>,
     /// How many leases, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit(count))]
-    pub(super) max_leases: Option<Limit<u64>>,
+    pub(in crate::cli) max_leases: Option<Limit<u64>>,
     /// How long former versions are kept, or `none`: as the members are set to
     #[arg(long, value_name = "DURATION", value_parser = limit(parse::duration))]
-    pub(super) max_history: Option<Limit<Duration>>,
+    pub(in crate::cli) max_history: Option<Limit<Duration>>,
     /// How many requests a second each member takes, or `none`
     #[arg(long, value_name = "COUNT", value_parser = limit(count))]
-    pub(super) max_requests: Option<Limit<u64>>,
+    pub(in crate::cli) max_requests: Option<Limit<u64>>,
     /// How many watches may be open on each member, or `none`
     #[arg(long, value_name = "COUNT", value_parser = limit(count))]
-    pub(super) max_watches: Option<Limit<u64>>,
+    pub(in crate::cli) max_watches: Option<Limit<u64>>,
     /// Host names by which its clients reach it, separated by commas; an empty one takes them away
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
-    pub(super) hosts: Option<Vec<String>>,
+    pub(in crate::cli) hosts: Option<Vec<String>>,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct NamespaceDelete {
+pub(in crate::cli) struct NamespaceDelete {
     #[command(flatten)]
-    pub(super) of: NamespaceName,
+    pub(in crate::cli) of: NamespaceName,
     /// Its name again: without it, nothing is deleted, and what would be is told
     #[arg(long, value_name = "NAME")]
-    pub(super) confirm: Option<String>,
+    pub(in crate::cli) confirm: Option<String>,
 }
 
 /// `None` takes the limit away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Limit<T>(pub(super) Option<T>);
+pub(in crate::cli) struct Limit<T>(pub(in crate::cli) Option<T>);
 
 fn limit<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<Limit<T>, String> + Clone {
     move |text| if text == "none" { Ok(Limit(None)) } else { parse(text).map(|limit| Limit(Some(limit))) }

@@ -1,79 +1,92 @@
-//! What can be typed to see what has changed, and to take it back.
+//! The arguments of the commands that show and undo changes.
 
-use super::args::{Retry, Verbatim, verbatim};
-use super::completion::keys;
-use super::fence::Fence;
-use super::when::When;
+use super::shared::{Retry, Verbatim, verbatim};
+use crate::cli::completion::keys;
+use crate::cli::fence::Fence;
+use crate::cli::when::When;
 use clap::Args;
 
 /// A key, or with a slash at its end everything below it; or any other prefix.
 #[derive(Debug, Args)]
-pub(super) struct Below {
+pub(in crate::cli) struct Below {
     /// A key, or with a slash at its end everything below it
     #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY|DIR/")]
-    pub(super) path: Option<Verbatim>,
+    pub(in crate::cli) path: Option<Verbatim>,
     /// Everything that begins with this
     #[arg(long, value_parser = verbatim(), add = keys(), value_name = "PREFIX", conflicts_with = "path")]
-    pub(super) prefix: Option<Verbatim>,
+    pub(in crate::cli) prefix: Option<Verbatim>,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Log {
+pub(in crate::cli) struct History {
+    /// The key, byte for byte
+    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
+    pub(in crate::cli) key: Verbatim,
+    /// Show what each version changed
+    #[arg(long)]
+    pub(in crate::cli) diff: bool,
+    /// How many versions, newest first
+    #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 100)]
+    pub(in crate::cli) limit: u64,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Log {
     #[command(flatten)]
-    pub(super) below: Below,
+    pub(in crate::cli) below: Below,
     /// Only what came before this revision or time
     #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(super) before: Option<When>,
+    pub(in crate::cli) before: Option<When>,
     /// How many changes, newest first
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(super) limit: u64,
+    pub(in crate::cli) limit: u64,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Diff {
+pub(in crate::cli) struct Diff {
     #[command(flatten)]
-    pub(super) below: Below,
+    pub(in crate::cli) below: Below,
     /// Since when: a revision, or a time such as 1h or 'yesterday 9:00'
     #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(super) from: When,
+    pub(in crate::cli) from: When,
     /// Until when [default: now]
     #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(super) to: Option<When>,
+    pub(in crate::cli) to: Option<When>,
     /// Only name the keys
     #[arg(long)]
-    pub(super) keys: bool,
+    pub(in crate::cli) keys: bool,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Revert {
+pub(in crate::cli) struct Revert {
     #[command(flatten)]
-    pub(super) below: Below,
+    pub(in crate::cli) below: Below,
     /// Every key
     #[arg(long, conflicts_with_all = ["path", "prefix"])]
-    pub(super) all: bool,
+    pub(in crate::cli) all: bool,
     /// What it was then: a revision, or a time such as 1h or 'yesterday 9:00'
     #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(super) to: When,
+    pub(in crate::cli) to: When,
     /// Also keys that hang on leases, as those of locks and of services do
     #[arg(long)]
-    pub(super) leased: bool,
+    pub(in crate::cli) leased: bool,
     /// Only show what would change
     #[arg(long)]
-    pub(super) dry_run: bool,
+    pub(in crate::cli) dry_run: bool,
     /// Do not ask
     #[arg(short, long)]
-    pub(super) yes: bool,
+    pub(in crate::cli) yes: bool,
     #[command(flatten)]
-    pub(super) fence: Fence,
+    pub(in crate::cli) fence: Fence,
     #[command(flatten)]
-    pub(super) retry: Retry,
+    pub(in crate::cli) retry: Retry,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Undelete {
+pub(in crate::cli) struct Undelete {
     /// The key, byte for byte
     #[arg(value_parser = verbatim(), value_name = "KEY")]
-    pub(super) key: Verbatim,
+    pub(in crate::cli) key: Verbatim,
     #[command(flatten)]
-    pub(super) fence: Fence,
+    pub(in crate::cli) fence: Fence,
 }

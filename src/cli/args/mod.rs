@@ -1,0 +1,321 @@
+//! The definition of the command line: the list of commands here, and their arguments in one file per topic.
+//!
+//! Doc comments on clap items are the help texts. This module must not know what a command does; `commands` has that.
+
+mod accounts;
+mod backups;
+mod bench;
+mod certificates;
+mod claims;
+mod cluster;
+mod global;
+mod keys;
+mod leases;
+mod namespaces;
+mod past;
+mod services;
+mod shared;
+mod transfer;
+mod watch;
+
+pub(super) use accounts::*;
+pub(super) use backups::*;
+pub(super) use bench::*;
+pub(super) use certificates::*;
+pub(super) use claims::*;
+pub(super) use cluster::*;
+pub(super) use global::*;
+pub(super) use keys::*;
+pub(super) use leases::*;
+pub(super) use namespaces::*;
+pub(super) use past::*;
+pub(super) use services::*;
+pub(super) use shared::*;
+pub(super) use transfer::*;
+pub(super) use watch::*;
+
+use super::server_flags::ServerFlags;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, CommandFactory as _, Parser, Subcommand};
+use std::path::PathBuf;
+
+#[derive(Debug, Parser)]
+#[command(name = "tenure", version, about, max_term_width = 100, after_help = EXIT_CODES)]
+pub(super) struct Cli {
+    #[command(flatten)]
+    pub(super) global: Global,
+    #[command(subcommand)]
+    pub(super) command: Command,
+}
+
+/// Commands that speak to nobody: the client's options would only clutter their help.
+const OFFLINE: [&str; 6] = ["serve", "cert", "completion", "man", "version", "openapi"];
+
+impl Cli {
+    pub(super) fn settle(&mut self, matches: &ArgMatches) {
+        self.global.settle(matches);
+        // With --endpoints, the user asks for the settings of a running member.
+        if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {
+            show.running |= matches.value_source("endpoints") == Some(ValueSource::CommandLine);
+        }
+    }
+
+    /// The definition with the options of the client hidden where they mean nothing.
+    pub(super) fn definition() -> clap::Command {
+        let mut definition = Self::command();
+        // Global options reach the commands only when the definition is built.
+        definition.build();
+        definition = without_empty(definition);
+        OFFLINE.into_iter().fold(definition, |definition, name| {
+            definition.mut_subcommand(name, |command| {
+                command
+                    .mut_args(|arg| if arg.get_help_heading() == Some(CLIENT_OPTIONS) { arg.hide(true) } else { arg })
+            })
+        })
+    }
+}
+
+/// An empty variable is an unset one, as Compose files pass on what is not there.
+fn without_empty(command: clap::Command) -> clap::Command {
+    let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
+    // There is no variable without a name.
+    let command = command.mut_args(|arg| if is_empty(&arg) { arg.env("").hide_env(true) } else { arg });
+    command.mut_subcommands(without_empty)
+}
+
+const EXIT_CODES: &str = "\
+Exit codes: 0 done, 1 other error, 2 usage, 3 not found, 4 condition failed, 5 held or out of range,
+  6 denied, 7 unavailable (nothing happened), 8 outcome unknown, 9 compacted, 10 unhealthy
+Completion for your shell: `tenure completion bash`. Manual pages: `tenure man DIR`.";
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Run a member
+    Serve(ServerFlags),
+    /// Run a throw-away cluster on this machine, with a prompt that breaks and mends it
+    Dev(Dev),
+    /// Print a key's value, or everything under a prefix
+    Get(Get),
+    /// Store a value
+    #[command(visible_alias = "set")]
+    Put(Put),
+    /// Delete a key, or everything under a prefix
+    #[command(visible_aliases = ["rm", "delete"])]
+    Del(Del),
+    /// List keys, one level at a time
+    #[command(visible_alias = "list")]
+    Ls(Ls),
+    /// Follow changes, and run a command on them
+    Watch(Box<Watch>),
+    /// Show the former versions of a key
+    History(History),
+    /// List what has changed, newest first
+    Log(Log),
+    /// Show how keys differ from what they were
+    Diff(Diff),
+    /// Make keys what they were, after showing what that changes
+    Revert(Revert),
+    /// Bring a deleted key back as it was
+    Undelete(Undelete),
+    /// Change a value in $EDITOR; saved only if nobody else changed it meanwhile
+    Edit(Edit),
+    /// Compare and write several keys atomically
+    Txn(Txn),
+    /// Add to a counter and print its new value
+    Incr(Incr),
+    /// Show, set or clear the time that a key has left
+    Ttl(Ttl),
+    /// Grant leases, which end with their keys unless they are kept alive
+    #[command(subcommand)]
+    Lease(LeaseCommand),
+    /// Take permits of a rate limit: exit code 5 if there are not enough
+    Ratelimit(Ratelimit),
+    /// Hold a lock, alone or while a command runs
+    Lock(Lock),
+    /// Hold permits of a semaphore, alone or while a command runs
+    Sem(Sem),
+    /// Stand for an election, follow one, or run a command only while leading
+    Elect(Box<Elect>),
+    /// Show the state of each endpoint
+    Status(Status),
+    /// Check that each endpoint can serve: exit code 0, or 10
+    Health,
+    /// Look at the cluster as an expert would, and say what to do, in order
+    Doctor(Doctor),
+    /// Show what is going on now: requests, hot keys, large prefixes, slow watchers
+    Top(Top),
+    /// Register a service for as long as it runs and is healthy
+    Register(Box<Register>),
+    /// List or follow who offers a service, fill a template and signal a program
+    Discover(Discover),
+    /// Show and change the members of the cluster
+    #[command(subcommand)]
+    Member(MemberCommand),
+    /// Show or move leadership
+    Leader(Leader),
+    /// Forget old history
+    Compact(Compact),
+    /// Show each endpoint's hash of its data
+    Hash(Hash),
+    /// Back up and restore
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    /// Look at the backups that members keep with --backup-to
+    #[command(subcommand)]
+    Backup(BackupCommand),
+    /// Restore what members keep with --backup-to, as it was at any time
+    Restore(Box<Restore>),
+    /// Begin a new cluster with what a member of one that lost its quorum holds
+    Recover(Recover),
+    /// Write entries as NDJSON, all read at one revision
+    Export(Export),
+    /// Store entries from a file: NDJSON, YAML, JSON, TOML, .env and others
+    Import(Import),
+    /// Measure a running member
+    #[command(subcommand)]
+    Bench(BenchCommand),
+    /// Check or show the server's settings
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Manage namespaces: stores of their own for teams and environments
+    #[command(subcommand, visible_alias = "ns")]
+    Namespace(NamespaceCommand),
+    /// Turn authentication on or off; set a forgotten password of root's anew
+    #[command(subcommand)]
+    Auth(AuthCommand),
+    /// Manage users
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Manage roles: what their users may do
+    #[command(subcommand)]
+    Role(RoleCommand),
+    /// Manage tokens for programs
+    #[command(subcommand)]
+    Token(TokenCommand),
+    /// Keep a token for the commands that follow
+    Login(Login),
+    /// End the token of `tenure login`
+    Logout,
+    /// Change your own password
+    Passwd(Passwd),
+    /// Show which user you are logged in as, and your rights
+    Whoami,
+    /// Check whether a user may perform an operation, or list who may
+    Can(Can),
+    /// Make and show certificates: for who has no authority
+    #[command(subcommand)]
+    Cert(CertCommand),
+    /// Print a shell's completion script
+    Completion(Completion),
+    /// Write the manual pages into a directory
+    Man(Man),
+    /// Print the version
+    Version,
+    /// Print the REST API's OpenAPI document
+    Openapi,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Completion {
+    pub(super) shell: clap_complete::Shell,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Man {
+    pub(super) dir: PathBuf,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::output::Mode;
+    use rustix::process::Signal;
+
+    fn parsed(args: &[&str]) -> Result<Cli, clap::Error> {
+        Cli::try_parse_from([&["tenure"], args].concat())
+    }
+
+    #[test]
+    fn the_definition_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_servers_help_shows_only_what_it_uses() {
+        let help =
+            |name| Cli::definition().find_subcommand_mut(name).map(|command| command.render_long_help().to_string());
+        assert!(!help("serve").unwrap().contains("--endpoints"));
+        assert!(help("serve").unwrap().contains("--data-dir"));
+        assert!(help("get").unwrap().contains("--endpoints"));
+    }
+
+    #[test]
+    fn a_token_may_begin_with_a_hyphen() {
+        for args in [["--token", "-c4", "ls"], ["ls", "--token", "-c4"]] {
+            assert_eq!(parsed(&args).unwrap().global.token.unwrap().0, "-c4");
+        }
+    }
+
+    #[test]
+    fn global_options_stand_on_either_side() {
+        for args in [["-o", "json", "get", "k"], ["get", "k", "-o", "json"]] {
+            assert_eq!(parsed(&args).unwrap().global.output, Some(Mode::Json));
+        }
+        let endpoints = parsed(&["get", "k", "--endpoints", "a:1,b:2"]).unwrap().global.endpoints;
+        assert_eq!(endpoints, Some(vec!["a:1".to_owned(), "b:2".to_owned()]));
+    }
+
+    #[test]
+    fn wrong_combinations_are_usage_errors() {
+        for args in [
+            &["get"][..],
+            &["get", "k", "--wait", "soon"],
+            &["get", "--prefix", "p", "--meta"],
+            &["put"],
+            &["put", "k", "v", "--cas", "3", "--create"],
+            &["del"],
+            &["del", "k", "--all"],
+            &["incr", "k", "one"],
+            &["compact"],
+            &["compact", "3", "--keep", "1h"],
+            &["txn", "-i", "-f", "x"],
+            &["completion", "cmd.exe"],
+            &["bench", "put", "--txn", "129"],
+            &["bench", "put", "--grpc", "--etcd"],
+            &["bench", "put", "--clients", "4"],
+            &["bench", "watch", "--watches-per-stream", "4"],
+            &["bench", "lease", "--grpc", "--expire", "1s"],
+            &["watch", "k", "--mode", "latest"],
+            &["watch", "k", "--mode", "signal=NOPE", "--", "true"],
+            &["watch", "--after", "-1"],
+            &["ls", "--watch", "--count"],
+            &["get", "k", "-o", "xml"],
+            &["serve", "--quota", "1"],
+        ] {
+            assert_eq!(parsed(args).map(drop).unwrap_err().exit_code(), 2, "{args:?}");
+        }
+    }
+
+    #[test]
+    fn what_follows_the_dashes_is_the_watchs_command() {
+        let Command::Watch(watch) =
+            parsed(&["watch", "a", "b", "--prefix", "p/", "--mode", "signal=SIGHUP", "--", "x", "--prefix"])
+                .unwrap()
+                .command
+        else {
+            unreachable!()
+        };
+        assert_eq!(watch.keys, [Verbatim(b"a".to_vec()), Verbatim(b"b".to_vec())]);
+        assert_eq!((watch.prefixes.len(), watch.mode), (1, RunMode::Signal(Signal::HUP)));
+        assert_eq!(watch.command, ["x", "--prefix"]);
+        let Command::Watch(watch) = parsed(&["watch", "a/", "--prefix"]).unwrap().command else { unreachable!() };
+        assert_eq!((watch.keys.len(), &watch.prefixes), (1, &vec![Verbatim(Vec::new())]));
+    }
+
+    #[test]
+    fn negative_numbers_are_values() {
+        assert!(matches!(parsed(&["incr", "k", "-5"]).unwrap().command, Command::Incr(Incr { by: -5, .. })));
+        let Command::Put(put) = parsed(&["put", "k", "-1"]).unwrap().command else { unreachable!() };
+        assert_eq!(put.value, Some(Verbatim(b"-1".to_vec())));
+    }
+}

@@ -1,0 +1,70 @@
+//! Options and value types that commands of several topics share.
+
+use crate::cli::when::When;
+use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
+use rustix::process::Signal;
+
+/// Text that may contain a password. `Debug` does not show it.
+#[derive(Clone)]
+pub(in crate::cli) struct Secret(pub(in crate::cli) String);
+
+impl From<String> for Secret {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+/// Bytes exactly as typed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::cli) struct Verbatim(pub(in crate::cli) Vec<u8>);
+
+pub(in crate::cli) fn verbatim() -> ValueParser {
+    OsStringValueParser::new().map(|text| Verbatim(text.into_encoded_bytes())).into()
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ReadFrom {
+    /// Read the state as it was: at a revision, or at a time such as 2h (ago) or 'yesterday 9:00'
+    #[arg(long, visible_alias = "at", value_name = "REVISION|TIME", value_parser = When::parse)]
+    pub(in crate::cli) rev: Option<When>,
+    /// Take any member's state, even if it lags
+    #[arg(long)]
+    pub(in crate::cli) stale: bool,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Trial {
+    /// Only say what would happen: whether it would succeed, to which keys, and who watches them
+    #[arg(long)]
+    pub(in crate::cli) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Retry {
+    /// Makes it safe to repeat the command: the same key is applied once
+    #[arg(long, value_name = "KEY")]
+    pub(in crate::cli) idempotency_key: Option<String>,
+}
+
+/// Parses the name of a signal that programs can handle, such as `HUP` or `SIGHUP`.
+pub(in crate::cli) fn named_signal(name: &str) -> Result<Signal, String> {
+    let signals = [
+        ("HUP", Signal::HUP),
+        ("INT", Signal::INT),
+        ("QUIT", Signal::QUIT),
+        ("TERM", Signal::TERM),
+        ("USR1", Signal::USR1),
+        ("USR2", Signal::USR2),
+        ("WINCH", Signal::WINCH),
+    ];
+    let plain = name.strip_prefix("SIG").unwrap_or(name);
+    let signal = signals.iter().find(|(known, _)| *known == plain).map(|(_, signal)| *signal);
+    signal.ok_or_else(|| format!("signal {name:?} is none of {}", signals.map(|(known, _)| known).join(", ")))
+}

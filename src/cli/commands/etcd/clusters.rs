@@ -1,0 +1,95 @@
+//! The two clusters of an import, and how calls to them are retried. It must not know what is copied.
+
+use crate::cli::exit::{self, CliError};
+use crate::client::Endpoint;
+use crate::client::etcd::{About, Etcd, EtcdError, Login};
+use crate::env::{Clock as _, SystemClock};
+use std::time::Duration;
+
+/// How long a call to a cluster that does not answer is retried.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// Why a pass did not go on.
+#[derive(Debug)]
+pub(super) enum Halt {
+    /// Another pass repairs it.
+    Again(String),
+    Failed(CliError),
+}
+
+impl From<CliError> for Halt {
+    fn from(error: CliError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Clusters {
+    pub(super) source: Cluster,
+    pub(super) target: Cluster,
+    pub(super) clock: SystemClock,
+}
+
+#[derive(Debug)]
+pub(super) struct Cluster {
+    pub(super) etcd: Etcd,
+    pub(super) about: About,
+    /// The hint for a user who may have given the wrong address.
+    address_hint: &'static str,
+}
+
+impl Cluster {
+    pub(super) async fn connect(
+        endpoints: Vec<Endpoint>,
+        login: Login,
+        address_hint: &'static str,
+    ) -> Result<Self, CliError> {
+        let (etcd, about) = Etcd::connect(endpoints, login).await.map_err(|error| to_cli_error(error, address_hint))?;
+        Ok(Self { etcd, about, address_hint })
+    }
+
+    /// Retries a call for a minute, on each endpoint in turn. The outer error means that the cluster stayed unavailable.
+    pub(super) async fn retry<T>(
+        &mut self,
+        call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>,
+    ) -> Result<Result<T, EtcdError>, CliError> {
+        let (clock, mut pause) = (SystemClock::new(), PAUSE_FIRST);
+        let deadline = clock.monotonic() + PATIENCE;
+        loop {
+            match call(&self.etcd).await {
+                Err(error) if error.may_pass() && clock.monotonic() < deadline => {}
+                Err(error @ EtcdError::Unavailable { .. }) => return Err(self.explain(error)),
+                answer => return Ok(answer),
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+            self.etcd.look_elsewhere().await;
+        }
+    }
+
+    /// Like `retry`, for a caller that handles no error itself.
+    pub(super) async fn call<T>(&mut self, call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>) -> Result<T, CliError> {
+        self.retry(call).await?.map_err(|error| self.explain(error))
+    }
+
+    pub(super) fn explain(&self, error: EtcdError) -> CliError {
+        to_cli_error(error, self.address_hint)
+    }
+}
+
+fn to_cli_error(error: EtcdError, address_hint: &str) -> CliError {
+    let (code, hint) = match &error {
+        EtcdError::Usage(text) => return CliError::Usage(text.clone()),
+        EtcdError::Unavailable { .. } => (exit::UNAVAILABLE, Some(address_hint)),
+        EtcdError::NotEtcd { .. } => (exit::OTHER, Some(address_hint)),
+        EtcdError::Compacted { .. } => (exit::COMPACTED, None),
+        EtcdError::Denied { .. } | EtcdError::LoggedOut { .. } => {
+            (exit::DENIED, Some("--etcd-user says who reads there, --user who writes here; it takes the role root"))
+        }
+        EtcdError::LeaseNotFound { .. } => (exit::NOT_FOUND, None),
+        EtcdError::Refused { .. } => (exit::OTHER, None),
+    };
+    CliError::Failed { message: error.to_string(), hint: hint.map(str::to_owned), code }
+}

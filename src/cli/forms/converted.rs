@@ -1,0 +1,69 @@
+//! The result of converting a file: its entries, and notes on what the store cannot represent.
+
+use crate::client::form_of;
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+/// The limit for a file that is converted, which is held in memory as a whole.
+pub(in crate::cli) const WHOLE_BYTES_MAX: u64 = 256 << 20;
+/// A note names this many lines and counts the rest.
+const NOTED_LINES_MAX: usize = 20;
+
+/// A key with what is stored under it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::cli) struct Pair {
+    pub(in crate::cli) key: Vec<u8>,
+    pub(in crate::cli) value: Vec<u8>,
+    /// Its line in the file.
+    pub(in crate::cli) line: usize,
+    /// Other fields of the entry, such as `content_type`.
+    fields: Map<String, Value>,
+}
+
+impl Pair {
+    pub(super) fn new(line: usize, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
+        Self { key: key.into(), value: value.into(), line, fields: Map::new() }
+    }
+
+    pub(super) fn with(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
+        self.fields.extend(value.map(|value| (field.to_owned(), value.into())));
+        self
+    }
+
+    /// The line that an import takes.
+    pub(in crate::cli) fn to_ndjson(&self) -> String {
+        let mut members = self.fields.clone();
+        for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
+            let (name, text) = form_of(name, bytes);
+            members.insert(name, text.into());
+        }
+        Value::from(members).to_string() + "\n"
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::cli) struct Converted {
+    pub(in crate::cli) pairs: Vec<Pair>,
+    /// What the store cannot represent, with the lines where it occurs.
+    pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
+}
+
+impl Converted {
+    pub(super) fn note(&mut self, line: usize, text: &'static str) {
+        let lines = self.notes.entry(text).or_default();
+        if lines.last() != Some(&line) {
+            lines.push(line);
+        }
+    }
+
+    pub(in crate::cli) fn notes(&self) -> impl Iterator<Item = String> {
+        self.notes.iter().map(|(text, lines)| {
+            let named = lines.iter().take(NOTED_LINES_MAX).map(usize::to_string).collect::<Vec<_>>().join(", ");
+            match lines.len() {
+                1 => format!("line {named}: {text}"),
+                ..=NOTED_LINES_MAX => format!("lines {named}: {text}"),
+                count => format!("lines {named} and {} more: {text}", count - NOTED_LINES_MAX),
+            }
+        })
+    }
+}
