@@ -5618,7 +5618,10 @@ paths:
       parameters:
         - name: revision
           in: query
-          description: The revision to hash; one that is not available any more is answered 410.
+          description: |
+            The revision that this member must be at. A member that is behind is waited for. Only the newest state has
+            a hash, so an older revision is answered 400, or 410 if it is compacted. To compare members, leave this out
+            and compare the answers that have the same `applied_index`.
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
         - $ref: '#/components/parameters/Namespace'
         - $ref: '#/components/parameters/Timeout'
