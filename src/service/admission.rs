@@ -4,7 +4,7 @@
 //! Invariants: what is taken is given back exactly once; a lone namespace may have everything, and one of several as much
 //! as it leaves free, so that whoever comes finds room.
 
-use super::Service;
+use super::Admitter;
 use crate::model::{Failure, Why};
 use bytes::Bytes;
 use std::fmt;
@@ -129,40 +129,45 @@ impl Drop for Waits<'_> {
     }
 }
 
-impl Service {
-    fn taker(&self) -> Taker {
-        Taker { own: Arc::clone(&self.share().in_flight), has_neighbours: self.has_neighbours() }
+impl Admitter<'_> {
+    /// Reserves `bytes`, or fails at once with `Overloaded` if they exceed the budget. Hold the permit until the answer
+    /// has been sent.
+    pub fn admit(self, bytes: usize) -> Result<Admission, Failure> {
+        self.state.take(&self.taker(), bytes).ok_or_else(|| self.refuse())
     }
 
-    /// Waits for nothing: refuses with `Overloaded` when the bytes in flight would pass the budget.
-    /// Hold the permit until the answer has been sent.
-    pub fn admit(&self, bytes: usize) -> Result<Admission, Failure> {
-        self.inner.admission.take(&self.taker(), bytes).ok_or_else(|| self.refused())
+    /// Adds `bytes` to a permit, or fails like `admit`.
+    pub fn extend(self, admission: &mut Admission, bytes: usize) -> Result<(), Failure> {
+        let grows = self.state.extend(admission, self.core.has_neighbours(), bytes);
+        if grows { Ok(()) } else { Err(self.refuse()) }
     }
 
-    /// Asks for more for what is growing, as `admit` does.
-    pub fn admit_more(&self, admission: &mut Admission, bytes: usize) -> Result<(), Failure> {
-        let grows = self.inner.admission.extend(admission, self.has_neighbours(), bytes);
-        if grows { Ok(()) } else { Err(self.refused()) }
+    /// Counts bytes that can no longer be refused, such as the answer to a committed write. `admit` refuses other
+    /// requests instead.
+    pub fn charge(self, bytes: usize) -> Admission {
+        self.state.charge(&self.taker(), bytes)
     }
 
-    pub(crate) fn admitted_bytes(&self) -> u64 {
-        self.inner.admission.taken.load(Ordering::Relaxed)
+    /// Resizes the budget. Requests in flight keep their permits.
+    pub fn set_limit(self, bytes: u64) {
+        self.state.resize(bytes);
     }
 
-    pub(crate) fn admission_limit(&self) -> u64 {
-        self.inner.admission.limit.load(Ordering::Relaxed)
+    pub(crate) fn used_bytes(self) -> u64 {
+        self.state.taken.load(Ordering::Relaxed)
     }
 
-    fn refused(&self) -> Failure {
-        self.inner.parts.metrics.admission_refused.inc();
+    pub(crate) fn limit(self) -> u64 {
+        self.state.limit.load(Ordering::Relaxed)
+    }
+
+    fn taker(self) -> Taker {
+        Taker { own: Arc::clone(&self.core.namespace.share.in_flight), has_neighbours: self.core.has_neighbours() }
+    }
+
+    fn refuse(self) -> Failure {
+        self.core.parts().metrics.admission_refused.inc();
         Failure::not_proposed(Why::Overloaded)
-    }
-
-    /// Counts what cannot be refused any more, such as the answer to a write that has happened: `admit` refuses
-    /// others instead.
-    pub fn charge(&self, bytes: usize) -> Admission {
-        self.inner.admission.charge(&self.taker(), bytes)
     }
 }
 

@@ -1,6 +1,5 @@
 //! When the certificates end that this member serves by: for alarms, checks and metrics.
 
-use super::Service;
 use std::time::Duration;
 
 /// The alarm of a certificate that ends soon, or cannot be replaced.
@@ -26,29 +25,7 @@ pub struct Certificates {
     pub failure: Option<String>,
 }
 
-impl Service {
-    /// Told by who reads the files of a port.
-    pub fn note_certificates(&self, port: &'static str, certificates: Certificates) {
-        self.inner.certificates.lock().insert(port, certificates);
-    }
-
-    /// Of all ports.
-    #[must_use]
-    pub fn certificates(&self) -> Certificates {
-        let ports = self.inner.certificates.lock();
-        let ends = ports.values().rev().flat_map(|port| port.ends.iter().cloned()).collect();
-        Certificates { ends, failure: ports.values().find_map(|port| port.failure.clone()) }
-    }
-
-    /// What somebody should do about them.
-    pub(super) fn certificate_trouble(&self) -> Option<String> {
-        let now = i64::try_from(self.inner.parts.clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
-        let certificates = self.certificates();
-        certificates.failure.or_else(|| trouble(&certificates.ends, now))
-    }
-}
-
-fn trouble(ends: &[CertificateEnd], now: i64) -> Option<String> {
+pub(super) fn trouble(ends: &[CertificateEnd], now: i64) -> Option<String> {
     let first = ends.iter().min_by_key(|certificate| certificate.ends)?;
     let left = first.ends.saturating_sub(now);
     let (usage, subject) = (first.usage, &first.subject);

@@ -1,9 +1,8 @@
 //! The members: who they are, how they do, and changes of them. Members are named by name or by id.
 
-use super::replacement::Replacement;
 use super::{
-    Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, NewMember,
-    Service,
+    Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
+    NewMember, millis,
 };
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::{Failure, Outcome, Rejection, Why, limits};
@@ -14,12 +13,12 @@ use std::time::Duration;
 /// How long a member may take to say how it does.
 const ABOUT: Duration = Duration::from_millis(500);
 /// For the change itself, once the learner has caught up.
-const CHANGE: Duration = Duration::from_secs(5);
+pub(super) const CHANGE: Duration = Duration::from_secs(5);
 
-impl Service {
-    /// What is known of the cluster; nobody but this member need answer.
-    pub async fn cluster(&self) -> Answer<ClusterReply> {
-        let members = self.cluster_members().await;
+impl Membership<'_> {
+    /// Describes the cluster and its members. Works even if no other member answers.
+    pub async fn describe_cluster(self) -> Answer<ClusterReply> {
+        let members = self.describe_all().await;
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
         let (count, up) = voters.fold((0u64, 0u64), |(count, up), member| {
             (count + 1, up + u64::from(member.standing != MemberStanding::Unreachable))
@@ -28,19 +27,19 @@ impl Service {
         let leads = members.iter().any(|member| member.standing == MemberStanding::Leader);
         let all_up = members.iter().all(|member| member.standing != MemberStanding::Unreachable);
         let body = ClusterReply {
-            id: self.inner.member.cluster_id,
+            id: self.core.member().cluster_id,
             members,
             quorum,
             tolerates: up.saturating_sub(quorum),
             healthy: leads && all_up,
         };
-        self.answer(self.header(), body, false)
+        Answer::new(self.core.header(), body)
     }
 
-    /// The membership as this member knows it, by id; nobody is asked.
+    /// The members that this one knows, ordered by id. Asks no other member.
     #[must_use]
-    pub fn members(&self) -> Vec<KnownMember> {
-        let voters = self.inner.parts.consensus.voters();
+    pub fn list(self) -> Vec<KnownMember> {
+        let voters = self.core.parts().consensus.voters();
         let known = |(id, member): (u64, Member)| KnownMember {
             id,
             name: member.name,
@@ -48,22 +47,26 @@ impl Service {
             peer_url: member.peer_url,
             client_url: member.client_url,
         };
-        self.inner.parts.consensus.members().into_iter().map(known).collect()
+        self.core.parts().consensus.members().into_iter().map(known).collect()
     }
 
-    /// One member.
-    ///
+    /// The leader, as far as this member knows.
+    #[must_use]
+    pub fn leader_id(self) -> Option<u64> {
+        self.core.parts().consensus.state().leader
+    }
+
     /// # Errors
-    /// If there is none of that name or id.
-    pub async fn cluster_member(&self, id_or_name: &str) -> Result<Answer<ClusterMember>, Failure> {
-        let (id, _) = self.named(id_or_name)?;
-        let member = self.cluster_members().await.into_iter().find(|member| member.id == id);
+    /// If no member has that name or id.
+    pub async fn describe(self, id_or_name: &str) -> Result<Answer<ClusterMember>, Failure> {
+        let (id, _) = self.find(id_or_name)?;
+        let member = self.describe_all().await.into_iter().find(|member| member.id == id);
         let member = member.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()))?;
-        Ok(self.answer(self.header(), member, false))
+        Ok(Answer::new(self.core.header(), member))
     }
 
-    async fn cluster_members(&self) -> Vec<ClusterMember> {
-        let consensus = &self.inner.parts.consensus;
+    async fn describe_all(self) -> Vec<ClusterMember> {
+        let consensus = &self.core.parts().consensus;
         let (states, about) = tokio::join!(consensus.member_states(ABOUT), consensus.about_members(ABOUT));
         let states: BTreeMap<u64, MemberState> =
             states.unwrap_or_default().into_iter().map(|state| (state.id, state)).collect();
@@ -76,8 +79,8 @@ impl Service {
         consensus.members().into_iter().map(one).collect()
     }
 
-    fn named(&self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let found = self.inner.parts.consensus.find_member(id_or_name);
+    fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+        let found = self.core.parts().consensus.find_member(id_or_name);
         found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
     }
 
@@ -85,108 +88,95 @@ impl Service {
     ///
     /// # Errors
     /// If its name is taken, or another change is being made.
-    pub async fn add_member(&self, context: &Context, new: NewMember) -> Result<Answer<ClusterMember>, Failure> {
+    pub async fn add(self, context: &Context, new: NewMember) -> Result<Answer<ClusterMember>, Failure> {
         context.changes_member(&new.name)?;
         name_fits(&new.name)?;
         let expected = Incarnation::EXPECTED;
-        // Releases before that level would not know again who comes in this place.
-        let to_vote = new.to_vote && self.newest().feature_level() >= OWNERS_FEATURE_LEVEL;
+        // Releases before that level would not recognise the member that joins in this place.
+        let to_vote = new.to_vote && self.core.view().feature_level() >= OWNERS_FEATURE_LEVEL;
         let incarnation = if to_vote { expected.to_vote() } else { expected };
         let member = Member { name: new.name, peer_url: new.peer_url, client_url: new.client_url, incarnation };
-        self.changed(Change::Add { id: new.id, member }, context.timeout).await
+        self.apply_change(Change::Add { id: new.id, member }, context.timeout).await
     }
 
     /// # Errors
     /// If there is no such member, its new name is taken, or another change is being made.
-    pub async fn patch_member(
-        &self,
+    pub async fn update(
+        self,
         context: &Context,
         id_or_name: &str,
         patch: MemberPatch,
     ) -> Result<Answer<ClusterMember>, Failure> {
         context.changes_member(id_or_name)?;
         patch.name.as_deref().map_or(Ok(()), name_fits)?;
-        let (id, _) = self.named(id_or_name)?;
+        let (id, _) = self.find(id_or_name)?;
         let MemberPatch { name, peer_url, client_url } = patch;
-        self.changed(Change::Update { id, name, peer_url, client_url }, context.timeout).await
+        self.apply_change(Change::Update { id, name, peer_url, client_url }, context.timeout).await
     }
 
     /// Makes a learner a voter once it is at most `max_lag` entries behind, waiting at most `wait`.
     ///
     /// # Errors
     /// If it stays behind.
-    pub async fn promote_member(
-        &self,
+    pub async fn promote(
+        self,
         context: &Context,
         id_or_name: &str,
         wait: Duration,
         max_lag: u64,
     ) -> Result<Answer<ClusterMember>, Failure> {
         context.changes_member(id_or_name)?;
-        let (id, _) = self.named(id_or_name)?;
-        self.changed(Change::Promote { id, max_lag, wait_ms: super::millis(wait) }, wait + CHANGE).await
+        let (id, _) = self.find(id_or_name)?;
+        self.apply_change(Change::Promote { id, max_lag, wait_ms: millis(wait) }, wait + CHANGE).await
     }
 
     /// # Errors
-    /// If too few of the others are in reach, unless forced.
-    pub async fn remove_member(
-        &self,
+    /// If too few of the other members are reachable, unless `force` is set.
+    pub async fn remove(
+        self,
         context: &Context,
         id_or_name: &str,
         force: bool,
     ) -> Result<Answer<ClusterMember>, Failure> {
         context.changes_member(id_or_name)?;
-        let before = self.cluster_member(id_or_name).await?.body;
+        let before = self.describe(id_or_name).await?.body;
         let change = Change::Remove { id: before.id, force };
-        self.inner.parts.consensus.change(change, context.timeout).await?;
-        Ok(self.answer(self.header(), before, false))
+        self.core.parts().consensus.change(change, context.timeout).await?;
+        Ok(Answer::new(self.core.header(), before))
     }
 
-    /// A new member takes the place of a voter: added as a learner if it was not yet, waited for, and
-    /// swapped in one change.
+    /// Moves leadership to the voter `to`, or else to the most up-to-date one. Returns the new leader's name.
     ///
     /// # Errors
-    /// As for adding, promoting and removing.
-    pub async fn replace_member(
-        &self,
-        context: &Context,
-        old: &str,
-        new: NewMember,
-        wait: Duration,
-        max_lag: u64,
-    ) -> Result<Answer<ClusterMember>, Failure> {
-        let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
-        self.changed(Change::Replace { old, new: id, max_lag, wait_ms: super::millis(wait) }, wait + CHANGE).await
-    }
-
-    /// Moves leadership to a voter, or to the one that is furthest; gives its name.
-    ///
-    /// # Errors
-    /// If it is no voter, or does not take it in time.
-    pub async fn move_leader(&self, context: &Context, to: Option<&str>) -> Result<Answer<String>, Failure> {
+    /// If the target is not a voter, or does not take over in time.
+    pub async fn transfer_leadership(self, context: &Context, to: Option<&str>) -> Result<Answer<String>, Failure> {
         if let Some(name) = to {
             context.changes_member(name)?;
         }
-        let to = to.map(|name| self.named(name)).transpose()?.map(|(id, _)| id);
-        let id = self.inner.parts.consensus.change(Change::Lead { to }, context.timeout).await?;
-        let name = self.inner.parts.consensus.member(id).map_or_else(|| format!("{id:x}"), |member| member.name);
-        Ok(self.answer(self.header(), name, false))
+        let to = to.map(|name| self.find(name)).transpose()?.map(|(id, _)| id);
+        let id = self.core.parts().consensus.change(Change::Lead { to }, context.timeout).await?;
+        let name = self.core.parts().consensus.member(id).map_or_else(|| format!("{id:x}"), |member| member.name);
+        Ok(Answer::new(self.core.header(), name))
     }
 
-    async fn changed(&self, change: Change, timeout: Duration) -> Result<Answer<ClusterMember>, Failure> {
-        let consensus = &self.inner.parts.consensus;
+    pub(super) async fn apply_change(
+        self,
+        change: Change,
+        timeout: Duration,
+    ) -> Result<Answer<ClusterMember>, Failure> {
+        let consensus = &self.core.parts().consensus;
         let id = consensus.change(change, timeout).await?;
         // The change was made by the leader; this member hears of it a moment later.
         let known = async {
             loop {
-                if let Some(member) = self.cluster_members().await.into_iter().find(|member| member.id == id) {
+                if let Some(member) = self.describe_all().await.into_iter().find(|member| member.id == id) {
                     return member;
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         match tokio::time::timeout(CHANGE, known).await {
-            Ok(member) => Ok(self.answer(self.header(), member, false)),
+            Ok(member) => Ok(Answer::new(self.core.header(), member)),
             Err(_) => Err(Failure::Unavailable { why: Why::Timeout, outcome: Outcome::Unknown }),
         }
     }

@@ -81,18 +81,18 @@ async fn compact(service: &Service, setting: AutoCompact) {
     let mut ticks = tokio::time::interval(interval(setting));
     loop {
         ticks.tick().await;
-        if !service.status().is_leader {
+        if !service.health().status().is_leader {
             continue;
         }
-        for service in service.all_namespaces() {
-            let view = service.newest();
+        for service in service.namespace_table().list_handles() {
+            let view = service.core.view();
             let (stats, compacted) = (view.stats(), view.compacted_revision());
             let pressed = stats.used_bytes > stats.quota_bytes / 100 * limits::QUOTA_PRESSURE_PERCENT;
             let own = view.limits().history_ms.map(|ms| AutoCompact::KeepAge(Duration::from_millis(ms)));
             let target = target(own.unwrap_or(setting), &view, pressed);
             drop(view);
             let Some(target) = target else { continue };
-            match service.compact(&context, target).await {
+            match service.past().compact(&context, target).await {
                 Ok(answer) if answer.body > compacted => {
                     tracing::debug!(revision = answer.body, pressed, "compacted automatically");
                 }

@@ -4,7 +4,7 @@
 //! itself, once it was used, and with the membership that it is for; it is shown only to members that were there when
 //! it was made.
 
-use super::Service;
+use super::Membership;
 use crate::net::tls::{MemberKey, PublicKey, Signature, TlsError};
 use crate::raft::{Member, MemberId};
 use base64::Engine;
@@ -102,14 +102,14 @@ impl Invitation {
     }
 }
 
-impl Service {
-    /// A token for a member that was added and has not joined; none while members have no keys.
+impl Membership<'_> {
+    /// Makes a join token for a member that was added and has not joined yet. `None` while members have no keys.
     #[must_use]
-    pub fn invite(&self, place: MemberId) -> Option<String> {
-        let (parts, cluster_id) = (&self.inner.parts, self.inner.member.cluster_id);
+    pub fn invite(self, place: MemberId) -> Option<String> {
+        let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
         let members = parts.consensus.members();
         // This one first: it is the one that surely knows of the newcomer.
-        let own = members.get(&self.inner.member.id)?.incarnation.key()?;
+        let own = members.get(&self.core.member().id)?.incarnation.key()?;
         let others = members.values().filter_map(|member| member.incarnation.key()).filter(|key| *key != own);
         let known = std::iter::once(own).chain(others).take(MEMBERS_MAX).collect();
         let ends = parts.clock.wall_ms() / 1_000 + LASTS.as_secs();

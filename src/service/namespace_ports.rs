@@ -3,8 +3,8 @@
 //! Those are settings of each member and not replicated, so members are asked. The last answer of one that is down still
 //! counts. It must not know URL schemes.
 
-use super::Service;
-use super::leader::Question;
+use super::Ports;
+use super::questions::Question;
 use crate::model::codec;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -16,32 +16,32 @@ const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A member's `listen-namespace`.
 type Listeners = Vec<(String, SocketAddr)>;
 
-/// By member id.
+/// Each member's last known listeners, by member id.
 #[derive(Debug, Default)]
-pub(super) struct Ports(Mutex<BTreeMap<u64, Listeners>>);
+pub(super) struct KnownPorts(Mutex<BTreeMap<u64, Listeners>>);
 
-impl Service {
-    pub(crate) fn set_namespace_ports(&self, listeners: Listeners) {
-        self.inner.namespace_ports.0.lock().insert(self.inner.member.id, listeners);
+impl Ports<'_> {
+    pub(crate) fn set_own(self, listeners: Listeners) {
+        self.state.0.lock().insert(self.core.member().id, listeners);
     }
 
-    pub(super) fn describe_own_ports(&self) -> (u64, Listeners) {
-        let id = self.inner.member.id;
-        (id, self.inner.namespace_ports.0.lock().get(&id).cloned().unwrap_or_default())
+    pub(super) fn describe_own(self) -> (u64, Listeners) {
+        let id = self.core.member().id;
+        (id, self.state.0.lock().get(&id).cloned().unwrap_or_default())
     }
 
     /// `HOST:PORT` of other members, for a client that called this one at `asked_url`. There are none if that is not this
     /// namespace's port: the client then came by a host name or through a port mapping, and may reach nothing else.
-    pub(crate) async fn find_namespace_addresses(&self, asked_url: &str) -> BTreeMap<u64, String> {
-        let is_ours = |name: &str| self.namespace().is_some_and(|own| **own == *name);
-        let (own_id, own) = self.describe_own_ports();
+    pub(crate) async fn find_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
+        let is_ours = |name: &str| self.service.namespace().is_some_and(|own| **own == *name);
+        let (own_id, own) = self.describe_own();
         let asked =
             own.iter().find(|(name, address)| is_ours(name) && asked_url.ends_with(&format!(":{}", address.port())));
         let (Some((_, asked)), Ok(question)) = (asked, codec::encode(&Question::NamespacePorts)) else {
             return BTreeMap::new();
         };
-        let answers = self.inner.parts.consensus.ask_others(question.into(), ASK_TIMEOUT).await;
-        let (members, mut known) = (self.members(), self.inner.namespace_ports.0.lock());
+        let answers = self.core.parts().consensus.ask_others(question.into(), ASK_TIMEOUT).await;
+        let (members, mut known) = (self.service.membership().list(), self.state.0.lock());
         known.extend(
             answers
                 .iter()

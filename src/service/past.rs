@@ -1,6 +1,7 @@
 //! What was: which revision there was at a time, what has changed since, and taking it back.
 
-use super::{Answer, Consistency, Context, ReadOptions, Service, millis};
+use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, millis};
+use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::failure::TooMany;
 use crate::model::{
     ChangesOp, ChangesPage, Command, DiffOp, DiffPage, Difference, Failure, Idempotency, KeyRange, KeyValue, Rejection,
@@ -52,43 +53,41 @@ pub struct RevertReply {
 /// What came before stays as it is: it takes no other look at the newest state.
 const STALE: ReadOptions = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
-impl Service {
-    /// The revision that a point names. For a time before what is kept, that is the oldest revision there is.
-    pub async fn locate(&self, context: &Context, read: ReadOptions, point: Point) -> Result<Revision, Failure> {
+impl Past<'_> {
+    /// Resolves a point to a revision. A time before the retained history gives the oldest retained revision.
+    pub async fn find_revision(self, context: &Context, read: ReadOptions, point: Point) -> Result<Revision, Failure> {
         let (at_ms, ago_ms) = match point {
             Point::Revision(revision) => return Ok(revision),
             Point::At(at_ms) => (Some(at_ms), 0),
             Point::Ago(ago) => (None, millis(ago)),
         };
-        let (_, view) = self.view(context, read).await?;
+        let (_, view) = self.core.read_view(context, read).await?;
         // Log time stands still while nothing is written, and never goes back if the wall clock does.
-        let now_ms = view.now_ms().max(self.inner.parts.clock.wall_ms());
+        let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
         Ok(view.revision_at(at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms)))?)
     }
 
-    /// When a revision was made, if that is known.
+    /// Returns when a revision was written, if that is known.
     #[must_use]
-    pub fn made_at(&self, revision: Revision) -> Option<u64> {
-        self.newest().made_at(revision).ok().flatten()
+    pub fn find_time(self, revision: Revision) -> Option<u64> {
+        self.core.view().made_at(revision).ok().flatten()
     }
 
-    /// The newest changes of a range.
-    pub async fn changes(
-        &self,
+    /// Lists the newest changes in a range.
+    pub async fn list_changes(
+        self,
         context: &Context,
         read: ReadOptions,
         op: ChangesOp,
     ) -> Result<Answer<ChangesPage>, Failure> {
         context.reads(&op.range);
-        let (header, view) = self.view(context, read).await?;
-        let body = view.changes(&context.caller, &op)?;
-        Ok(self.answer(header, body, false))
+        self.core.read(context, read, |view| view.changes(&context.caller, &op)).await
     }
 
-    /// How a range differs between two revisions: one page, which is full or the last.
-    pub async fn diff(&self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
+    /// Compares a range at two revisions. Returns one page, which is either full or the last.
+    pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
         context.reads(&op.range);
-        let (header, mut view) = self.view(context, read).await?;
+        let (header, mut view) = self.core.read_view(context, read).await?;
         let mut page = view.diff(&context.caller, &op)?;
         while page.next.is_some() {
             let left = op.limit.saturating_sub(count(&page.items));
@@ -98,21 +97,21 @@ impl Service {
             }
             drop(view);
             tokio::task::yield_now().await;
-            view = self.newest();
+            view = self.core.view();
             let step = DiffOp { resume: page.next.take(), limit: left, bytes_max: room, ..op.clone() };
             let step = view.diff(&context.caller, &step)?;
             page.items.extend(step.items);
             page.next = step.next;
         }
-        Ok(self.answer(header, page, false))
+        Ok(Answer::new(header, page))
     }
 
-    /// What a revert would change, and that it may be done.
+    /// Works out what a revert would change.
     ///
     /// # Errors
-    /// `TooManyOps` or `TooLarge`: it is more than one revert may change.
-    pub async fn plan_revert(&self, context: &Context, op: RevertOp) -> Result<Answer<RevertPlan>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
+    /// `TooManyOps` or `TooLarge` if that is more than one revert may change.
+    pub async fn plan_revert(self, context: &Context, op: RevertOp) -> Result<Answer<RevertPlan>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let seen = op.seen.unwrap_or(view.revision());
         drop(view);
         let mut diff = DiffOp {
@@ -152,37 +151,66 @@ impl Service {
         if size > limits::REVERT_BYTES_MAX {
             return Err(Rejection::TooLarge { bytes: size as u64, limit: limits::REVERT_BYTES_MAX as u64 }.into());
         }
-        Ok(self.answer(header, plan, false))
+        Ok(Answer::new(header, plan))
     }
 
-    /// Carries out a plan, whole, at one revision.
+    /// Applies a plan atomically, at one revision.
     ///
     /// # Errors
-    /// `ChangedMeanwhile`: the range is not as it was seen.
+    /// `ChangedMeanwhile` if the range has changed since the plan was made.
     pub async fn revert(
-        &self,
+        self,
         context: &Context,
         plan: RevertPlan,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RevertReply>, Failure> {
         let RevertPlan { range, seen, leased, changes, .. } = plan;
         if changes.iter().any(|change| change.after.is_some()) {
-            self.ensure_disk_room()?;
+            self.service.disk().ensure_cluster_has_room()?;
         }
-        self.ensure_owners_level(context).await?;
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let reverted = |change: Difference| Reverted {
             key: change.key,
             value: change.after.map(|KeyValue { value, content_type, .. }| (value, content_type)),
         };
         let changes = changes.into_iter().map(reverted).collect();
         let command = Command::Revert(Revert { range, seen, leased, changes });
-        let Answer { header, body, replayed } = self.propose(context, command, idempotency).await?;
+        let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         match body {
             Reply::Reverted { written, deleted, revision } => {
-                Ok(self.answer(header, RevertReply { written, deleted, revision }, replayed))
+                Ok(Answer { header, body: RevertReply { written, deleted, revision }, replayed })
             }
             other => Err(Failure::Fault(format!("a revert was answered with {other:?}"))),
         }
+    }
+
+    /// Discards the history before `target`. Returns the compacted revision.
+    pub async fn compact(self, context: &Context, target: CompactTarget) -> Result<Answer<Revision>, Failure> {
+        let view = self.core.view();
+        let (current, compacted) = (view.revision(), view.compacted_revision());
+        let revision = match target {
+            CompactTarget::Revision(revision) => revision,
+            CompactTarget::KeepRevisions(keep) => current.saturating_sub(keep),
+            CompactTarget::KeepAge(age) => {
+                view.surely_reached(view.now_ms().saturating_sub(millis(age))).unwrap_or(compacted)
+            }
+        };
+        // Keeping more than there is asks for nothing; only an explicit revision can be wrong.
+        if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
+            view.allows(&context.caller, &Command::Compact { revision })?;
+            return Ok(Answer::new(self.core.header_at(current), compacted));
+        }
+        let answer = self.core.propose(context, Command::Compact { revision }, None).await?;
+        match answer.body {
+            Reply::Compact { compacted_revision, .. } => Ok(Answer::new(answer.header, compacted_revision)),
+            other => Err(Failure::Fault(format!("a compaction was answered with {other:?}"))),
+        }
+    }
+
+    /// The oldest revision whose state can still be read here.
+    #[must_use]
+    pub fn compacted_revision(self) -> Revision {
+        self.core.view().compacted_revision()
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! Invariant: answers do not depend on what is cached. It must not know what a queue is for.
 
-use super::Service;
-use crate::machine::{QueueOrder, View};
+use crate::machine::{QueueOrder, Reader, View};
 use crate::model::{Caller, Failure, KeyRange, Revision};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -18,10 +17,11 @@ const CACHED_QUEUES_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct QueueOrders(Mutex<BTreeMap<Bytes, QueueOrder>>);
 
-impl Service {
+impl QueueOrders {
     /// Calls `read` with the order of the keys under the prefix `range` at `revision`.
-    pub(super) fn with_queue_order<T>(
+    pub(super) fn read<T>(
         &self,
+        reader: &Reader,
         view: &View,
         caller: &Caller,
         range: &KeyRange,
@@ -29,7 +29,7 @@ impl Service {
         read: impl FnOnce(&QueueOrder) -> T,
     ) -> Result<T, Failure> {
         view.allows(caller, range)?;
-        let cache = &self.share().queue_orders.0;
+        let cache = &self.0;
         if view.queue_length(range) < CACHED_LENGTH_MIN {
             cache.lock().remove(&range.start);
             let mut order = QueueOrder::new(range.clone());
@@ -44,8 +44,8 @@ impl Service {
             cache.remove(&oldest);
         }
         let order = cache.entry(range.start.clone()).or_insert_with(|| QueueOrder::new(range.clone()));
-        // Another reader may have moved the order past `view`. Only a newer view knows the changes to take back.
-        let newer = (order.revision() > view.revision()).then(|| self.newest());
+        // Another request may have moved the order past `view`. Only a newer view knows the changes to take back.
+        let newer = (order.revision() > view.revision()).then(|| reader.view());
         let newer = newer.filter(|newer| newer.compacted_revision() <= revision);
         order.move_to(newer.as_ref().unwrap_or(view), revision)?;
         Ok(read(order))

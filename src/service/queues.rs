@@ -6,13 +6,15 @@
 //! its own write was applied, or that was confirmed later at a linearizable view, lease included; an entry that a
 //! call made for itself goes when the call does.
 
-use super::{Answer, Context, Header, LeaseGrant, Service, timed_out, unknown_since};
-use crate::machine::View;
+use super::claims::txns::put;
+use super::claims::{check_open, txns};
+use super::{Answer, Context, Header, LeaseGrant, Queues, Service, unknown_since};
+use crate::machine::{QueueOrder, View};
 use crate::model::{
-    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, PutOp,
-    RangeOp, Rejection, Reply, Revision, Txn, Why,
+    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, RangeOp,
+    Rejection, Reply, Revision, Txn, Why,
 };
-use crate::watch::{Closed, Kinds, WatchItem, WatchSpec, Watcher};
+use crate::watch::{Kinds, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -50,6 +52,13 @@ pub struct QueueObserver {
     told: Option<(Bytes, Revision)>,
 }
 
+struct Enqueued {
+    entry: QueueEntry,
+    guard: Withdrawal,
+    /// The revision at which the transaction was answered.
+    revision: Revision,
+}
+
 /// Takes the entry back unless the call ends well.
 struct Withdrawal {
     service: Service,
@@ -61,8 +70,8 @@ impl Drop for Withdrawal {
     fn drop(&mut self) {
         let Some(entry) = self.entry.take() else { return };
         let (service, context) = (self.service.clone(), self.context.clone());
-        self.service.inner.parts.tasks.spawn("leave a queue", async move {
-            service.withdraw(context, &entry.key, entry.token, true).await;
+        self.service.core.parts().tasks.spawn("leave a queue", async move {
+            service.claim().withdraw(context, &entry.key, entry.token, true).await;
         });
     }
 }
@@ -78,41 +87,33 @@ fn created(key: &Bytes, revision: Revision) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::CreateRevision(revision) }
 }
 
-fn put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
-    Op::Put(PutOp { key: key.clone(), value, content_type: None, lease, prev_kv: false, ignore_value: false })
-}
-
-impl Service {
-    /// Queues if the lease has no entry yet, and answers once it is the first. There is no bound on the
-    /// waiting: whoever drops the call leaves the queue.
+impl Queues<'_> {
+    /// Queues an entry unless the lease has one, and returns once it is first. It waits indefinitely: dropping the call
+    /// leaves the queue.
     ///
     /// # Errors
-    /// Those of a write; `LeaseNotFound` and `KeyNotFound` if the entry went while it waited.
-    pub async fn queue_enter(&self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
+    /// Those of a write, and `LeaseNotFound` or `KeyNotFound` if the entry was deleted while it waited.
+    pub async fn enter(self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
         let range = below(&request.name);
-        let (service, own) = (self.clone(), context.clone());
-        // In a task of its own: what is queued for a call that went away meanwhile is taken back.
-        let (entry, mut guard, at) = self.detached(async move { service.queue_up(&own, request).await }).await?;
+        let (service, own) = (self.service.clone(), context.clone());
+        // A task of its own can withdraw the entry if the call is dropped meanwhile.
+        let Enqueued { entry, mut guard, revision } =
+            self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?;
         let header = tokio::select! {
-            turn = self.turn(context, &range, (&entry, at)) => turn.map_err(unknown_since)?,
-            failure = self.renewing(context, entry.lease) => return Err(failure),
+            turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(unknown_since)?,
+            failure = self.keep_alive_until_refused(context, entry.lease) => return Err(failure),
         };
-        self.check_claim_right(context, &entry.key)?;
+        self.service.claim().check_right(context, &entry.key)?;
         guard.entry = None;
-        Ok(self.answer(header, entry, false))
+        Ok(Answer::new(header, entry))
     }
 
-    /// The entry, who takes it back, and the revision at which this was answered.
-    async fn queue_up(
-        &self,
-        context: &Context,
-        request: QueueRequest,
-    ) -> Result<(QueueEntry, Withdrawal, Revision), Failure> {
+    async fn enqueue(self, context: &Context, request: QueueRequest) -> Result<Enqueued, Failure> {
         let lease = match request.lease {
             Some(lease) => lease,
             None => {
                 let grant = LeaseGrant { ttl_ms: request.ttl_ms, ..LeaseGrant::default() };
-                self.lease_grant(context, grant, None).await?.body.id
+                self.service.lease().grant(context, grant, None).await?.body.id
             }
         };
         let key = Bytes::from([&below(&request.name).start[..], format!("{lease:x}").as_bytes()].concat());
@@ -122,51 +123,52 @@ impl Service {
             success: vec![put(&key, value.clone(), LeaseChoice::Attach(lease))],
             failure: vec![Op::Range(RangeOp::newest(KeyRange::key(key.clone())))],
         };
-        let Reply::Txn(reply) = self.txn(context, txn, None).await?.body else { return Err(odd()) };
+        let Reply::Txn(reply) = self.service.kv().txn(context, txn, None).await?.body else { return Err(odd()) };
         let withdrawal = context.later(WITHDRAWAL);
-        let mut guard = Withdrawal { service: self.clone(), context: withdrawal, entry: None };
+        let mut guard = Withdrawal { service: self.service.clone(), context: withdrawal, entry: None };
         if reply.succeeded {
             let entry = QueueEntry { key, token: reply.revision, lease };
             guard.entry = Some(entry.clone());
-            self.reached(reply.revision, context.timeout).await.map_err(unknown_since)?;
-            return Ok((entry, guard, reply.revision));
+            self.core.wait_for_revision(reply.revision, context.timeout).await.map_err(unknown_since)?;
+            return Ok(Enqueued { entry, guard, revision: reply.revision });
         }
-        self.reached(reply.revision, context.timeout).await?;
+        self.core.wait_for_revision(reply.revision, context.timeout).await?;
         // It was queued by another call, which it belongs to.
         let Some(OpReply::Range(found)) = reply.results.first() else { return Err(odd()) };
         let kv = found.kvs.first().ok_or_else(odd)?;
         let entry = QueueEntry { key, token: kv.create_revision, lease };
         let rewrites = request.value.is_some() && kv.value != value;
-        if rewrites && !self.queue_rewrite(context, &entry, value).await?.body {
+        if rewrites && !self.set_value(context, &entry, value).await?.body {
             return Err(gone(&entry));
         }
-        Ok((entry, guard, reply.revision))
+        Ok(Enqueued { entry, guard, revision: reply.revision })
     }
 
-    /// `at` is the revision of an answer about the entry, which is applied here.
-    async fn turn(
-        &self,
+    /// `at` is the revision of an answer about the entry. This member has applied it.
+    async fn wait_for_turn(
+        self,
         context: &Context,
         range: &KeyRange,
-        (entry, at): (&QueueEntry, Revision),
+        entry: &QueueEntry,
+        at: Revision,
     ) -> Result<Header, Failure> {
-        let hub = &self.hub()?;
+        let hub = &self.core.hub()?;
         let mut own = hub.wait_key(entry.key.clone())?;
         let mut before = None;
         let predecessor = |view: &View, revision| {
-            self.with_queue_order(view, &context.caller, range, revision, |order| {
+            self.service.claim().with_queue_order(view, &context.caller, range, revision, |order| {
                 let ahead = order.entries().partition_point(|other| other.token < entry.token);
                 order.entries().range(..ahead).next_back().cloned()
             })
         };
-        // The answer is as good as a barrier for what was so at its revision. What this member has learned since then,
-        // of entries that have gone, nobody has confirmed, and it may be as old as the answer was on its way.
+        // The answer is as good as a barrier for the state at its revision. Nobody has confirmed the deletions that
+        // this member applied since then, and they may be as old as the answer.
         let mut confirmed = {
-            let view = self.newest();
+            let view = self.core.view();
             view.compacted_revision() <= at && predecessor(&view, at)?.is_none()
         };
         loop {
-            let view = self.newest();
+            let view = self.core.view();
             let there = view.get(&context.caller, &entry.key, 0)?;
             if there.is_none_or(|kv| kv.create_revision != entry.token) {
                 return Err(gone(entry));
@@ -174,12 +176,12 @@ impl Service {
             let Some(earlier) = predecessor(&view, view.revision())? else {
                 if !confirmed {
                     drop(view);
-                    self.barrier(context).await?;
+                    self.core.barrier(context).await?;
                     confirmed = true;
                     continue;
                 }
                 return match view.lease(entry.lease) {
-                    Some(_) => Ok(self.header_at(view.revision())),
+                    Some(_) => Ok(self.core.header_at(view.revision())),
                     None => Err(Rejection::LeaseNotFound(entry.lease).into()),
                 };
             };
@@ -197,72 +199,63 @@ impl Service {
                 running = own.changed() => running,
             };
             if !running {
-                return Err(timed_out(Why::ShuttingDown));
+                return Err(Failure::not_proposed(Why::ShuttingDown));
             }
             confirmed = false;
         }
     }
 
-    /// Keeps a waiting entry's lease alive until that is refused.
-    async fn renewing(&self, context: &Context, lease: LeaseId) -> Failure {
+    async fn keep_alive_until_refused(self, context: &Context, lease: LeaseId) -> Failure {
         loop {
-            let ttl = Duration::from_millis(self.lease_ttl_ms(lease).unwrap_or_default());
+            let ttl = Duration::from_millis(self.service.lease().ttl_ms(lease).unwrap_or_default());
             tokio::time::sleep((ttl / 3).min(RENEW_AT_MOST)).await;
-            // Otherwise nobody leads just now: the lease does not run out meanwhile.
-            if let Err(refused @ Failure::Rejected(_)) = self.lease_keep_alive(context, lease).await {
+            // Other failures mean that there is no leader, and the lease does not expire meanwhile.
+            if let Err(refused @ Failure::Rejected(_)) = self.service.lease().keep_alive(context, lease).await {
                 return refused;
             }
         }
     }
 
-    /// Writes another value into an entry; false if it is not there any more.
-    pub async fn queue_rewrite(
-        &self,
-        context: &Context,
-        entry: &QueueEntry,
-        value: Bytes,
-    ) -> Result<Answer<bool>, Failure> {
+    /// Writes a new value into an entry. Returns false if the entry is gone.
+    pub async fn set_value(self, context: &Context, entry: &QueueEntry, value: Bytes) -> Result<Answer<bool>, Failure> {
         let lease = if entry.lease == 0 { LeaseChoice::Keep } else { LeaseChoice::Attach(entry.lease) };
         let success = vec![put(&entry.key, value, lease)];
-        self.queue_txn(context, Txn { compares: vec![created(&entry.key, entry.token)], success, failure: Vec::new() })
+        self.run_txn(context, Txn { compares: vec![created(&entry.key, entry.token)], success, failure: Vec::new() })
             .await
     }
 
-    /// Deletes an entry if it is still that one.
-    pub async fn queue_leave(&self, context: &Context, entry: &QueueEntry) -> Result<Answer<bool>, Failure> {
-        let compares = vec![created(&entry.key, entry.token)];
-        let success = vec![Op::Delete { range: KeyRange::key(entry.key.clone()), prev_kv: false }];
-        self.queue_txn(context, Txn { compares, success, failure: Vec::new() }).await
+    /// Deletes an entry if its key still has that token.
+    pub async fn leave(self, context: &Context, entry: &QueueEntry) -> Result<Answer<bool>, Failure> {
+        self.run_txn(context, txns::remove(&[(entry.key.clone(), entry.token)])).await
     }
 
-    async fn queue_txn(&self, context: &Context, txn: Txn) -> Result<Answer<bool>, Failure> {
-        let Answer { header, body, replayed } = self.txn(context, txn, None).await?;
+    async fn run_txn(self, context: &Context, txn: Txn) -> Result<Answer<bool>, Failure> {
+        let Answer { header, body, replayed } = self.service.kv().txn(context, txn, None).await?;
         let Reply::Txn(reply) = body else { return Err(odd()) };
-        Ok(self.answer(header, reply.succeeded, replayed))
+        Ok(Answer { header, body: reply.succeeded, replayed })
     }
 
-    /// The first entry of a queue.
-    pub async fn queue_first(&self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
-        self.barrier(context).await?;
-        let view = self.newest();
-        let first = self.first_entry(&view, &context.caller, &below(&name))?;
-        Ok(self.answer(self.header_at(view.revision()), first, false))
+    pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
+        self.core.barrier(context).await?;
+        let view = self.core.view();
+        let first = self.read_first(&view, &context.caller, &below(&name))?;
+        Ok(Answer::new(self.core.header_at(view.revision()), first))
     }
 
-    fn first_entry(&self, view: &View, caller: &Caller, range: &KeyRange) -> Result<Option<KeyValue>, Failure> {
-        let first =
-            self.with_queue_order(view, caller, range, view.revision(), |order| order.entries().front().cloned())?;
+    fn read_first(self, view: &View, caller: &Caller, range: &KeyRange) -> Result<Option<KeyValue>, Failure> {
+        let front = |order: &QueueOrder| order.entries().front().cloned();
+        let first = self.service.claim().with_queue_order(view, caller, range, view.revision(), front)?;
         first.map_or(Ok(None), |first| view.get(caller, &first.key, 0))
     }
 
-    /// Follows who is first. Who came and went between two looks may be passed over; the last state never is.
-    pub fn queue_observe(&self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
+    /// Follows the first entry. One that came and went between two reads may be skipped, but the last state never is.
+    pub fn observe(self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
         let range = below(&name);
         context.reads(&range);
-        self.newest().allows(&context.caller, &range)?;
+        self.core.view().allows(&context.caller, &range)?;
         let spec = WatchSpec { targets: vec![range.clone()], after: None, kinds: Kinds::ALL };
-        let watcher = self.hub()?.watch(spec)?;
-        Ok(QueueObserver { service: self.clone(), context: context.clone(), range, watcher, told: None })
+        let watcher = self.core.hub()?.watch(spec)?;
+        Ok(QueueObserver { service: self.service.clone(), context: context.clone(), range, watcher, told: None })
     }
 }
 
@@ -273,25 +266,21 @@ impl QueueObserver {
     /// At the end of this member, or if it cannot read.
     pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
         if self.told.is_none() {
-            self.service.ensure_rights_are_current(&self.context).await?;
+            self.service.core.ensure_rights_are_current(&self.context).await?;
         }
         loop {
-            let view = self.service.newest();
-            let first = self.service.first_entry(&view, &self.context.caller, &self.range)?;
+            let view = self.service.core.view();
+            let first = self.service.queue().read_first(&view, &self.context.caller, &self.range)?;
             let revision = view.revision();
             drop(view);
             if let Some(kv) = first {
                 let at = (kv.key.clone(), kv.mod_revision);
                 if self.told.as_ref() != Some(&at) {
                     self.told = Some(at);
-                    return Ok((self.service.header_at(revision), kv));
+                    return Ok((self.service.core.header_at(revision), kv));
                 }
             }
-            match self.watcher.next().await {
-                WatchItem::Closed(Closed::Fault(fault)) => return Err(fault.into()),
-                WatchItem::Closed(Closed::Stopping | Closed::Compacted) => return Err(timed_out(Why::ShuttingDown)),
-                WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged | WatchItem::Compacted { .. } => {}
-            }
+            check_open(&self.watcher.next().await)?;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Rate limits: one stored value per key, below the hidden prefix; the policy comes with the request.
 //! Only apply knows the time that counts, so a look goes through the log as a take does.
 
-use super::{Answer, Context, Service};
+use super::{Answer, Context, RateLimits};
 use crate::model::key::RATE_LIMIT_PREFIX;
 use crate::model::{Failure, Idempotency, KeyRange, Op, OpReply, Rate, Reply, TxnReply};
 use bytes::Bytes;
@@ -19,38 +19,36 @@ fn stored_at(key: &[u8]) -> Bytes {
     [RATE_LIMIT_PREFIX.as_bytes(), key].concat().into()
 }
 
-impl Service {
-    /// Takes `cost` permits if they are there; 0 only looks.
-    pub async fn rate_take(
-        &self,
+impl RateLimits<'_> {
+    /// Takes `cost` permits if they are available. A cost of 0 only reads the state.
+    pub async fn take(
+        self,
         context: &Context,
         key: &[u8],
-        (rate, cost): (Rate, u64),
+        rate: Rate,
+        cost: u64,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RateState>, Failure> {
-        let lease = self.inner.parts.entropy.positive_id();
+        let lease = self.core.parts().entropy.positive_id();
         let op = Op::RateTake { key: stored_at(key), rate, cost, lease };
-        let answer = self.operation(context, op, idempotency).await?;
-        match &answer.body {
-            Reply::Txn(TxnReply { results, .. }) => match results.first() {
-                Some(&OpReply::RateTake { allowed, remaining, retry_after_ms, reset_ms }) => {
-                    let state = RateState { allowed, remaining, retry_after_ms, reset_ms };
-                    Ok(self.answer(answer.header, state, answer.replayed))
-                }
-                other => Err(Failure::Fault(format!("a rate limit was answered with {other:?}"))),
-            },
-            other => Err(Failure::Fault(format!("a rate limit was answered with {other:?}"))),
-        }
+        let Answer { header, body, replayed } = self.service.kv().run_op(context, op, idempotency).await?;
+        let unexpected =
+            |what: &dyn std::fmt::Debug| Failure::Fault(format!("a rate limit was answered with {what:?}"));
+        let Reply::Txn(TxnReply { results, .. }) = &body else { return Err(unexpected(&body)) };
+        let Some(&OpReply::RateTake { allowed, remaining, retry_after_ms, reset_ms }) = results.first() else {
+            return Err(unexpected(&results.first()));
+        };
+        Ok(Answer { header, body: RateState { allowed, remaining, retry_after_ms, reset_ms }, replayed })
     }
 
-    /// Makes a rate limit full again.
-    pub async fn rate_reset(
-        &self,
+    /// Refills a rate limit.
+    pub async fn reset(
+        self,
         context: &Context,
         key: &[u8],
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
         let range = KeyRange::key(stored_at(key));
-        self.operation(context, Op::Delete { range, prev_kv: false }, idempotency).await
+        self.service.kv().run_op(context, Op::Delete { range, prev_kv: false }, idempotency).await
     }
 }

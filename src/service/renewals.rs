@@ -6,8 +6,8 @@
 //! begins after each of its renewals was asked for; nobody waits for another's lease. There are never more
 //! waiting than there are requests. It must not know what becomes of a lease: the leader alone does.
 
-use super::leader::Question;
-use super::{Answer, Context, Service};
+use super::questions::{Question, Renewed};
+use super::{Answer, Context, Parts, Service};
 use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, limits};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -17,10 +17,6 @@ use tokio::sync::oneshot;
 
 /// How long one question may take before those in it ask alone.
 const QUESTION_PATIENCE: Duration = Duration::from_secs(1);
-
-/// What those who ask together are told: TTLs in their order, with `None` for whoever has to ask alone, and
-/// the revision they were looked up at.
-pub(super) type Together = (Vec<Option<u64>>, Revision);
 
 #[derive(Debug, Default)]
 pub(super) struct Renewals(Mutex<Gathered>);
@@ -55,58 +51,58 @@ impl Renewals {
         gathered.asking = count > 0;
         gathered.waiting.drain(..count).collect()
     }
-}
 
-impl Service {
-    /// Asks the leader.
-    pub(super) async fn keep_alive_elsewhere(&self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
-        let clock = &self.inner.parts.clock;
+    /// Forwards a renewal to the leader, in a batch if possible.
+    pub(super) async fn forward(
+        &self,
+        service: &Service,
+        context: &Context,
+        id: LeaseId,
+    ) -> Result<Answer<u64>, Failure> {
+        let Parts { clock, tasks, .. } = service.core.parts();
         let until = clock.monotonic().saturating_add(context.timeout);
         let (told, answered) = oneshot::channel();
-        let namespace = self.namespace_id();
-        if self.inner.renewals.add(Waiting { namespace, caller: context.caller.clone(), id, told }) {
-            let service = self.clone();
-            self.inner.parts.tasks.spawn("renewals", async move { service.ask_together().await });
+        let namespace = service.core.namespace.id;
+        if self.add(Waiting { namespace, caller: context.caller.clone(), id, told }) {
+            tasks.spawn("renewals", forward_batches(service.clone()));
         }
         let (ttl_ms, revision) = match tokio::time::timeout(context.timeout, answered).await {
             Ok(Ok(Some(renewed))) => renewed,
             _ => {
                 let timeout = until.saturating_sub(clock.monotonic());
                 let question = Question::KeepAlive { caller: context.caller.clone(), id };
-                self.ask(timeout, question).await?
+                question.ask_leader(&service.core, timeout).await?
             }
         };
-        Ok(self.answer(self.header_at(revision), ttl_ms, false))
+        Ok(Answer::new(service.core.header_at(revision), ttl_ms))
     }
+}
 
-    async fn ask_together(&self) {
-        loop {
-            let waiting = self.inner.renewals.take();
-            if waiting.is_empty() {
-                return;
-            }
-            let mut by_namespace: BTreeMap<NamespaceId, Vec<Waiting>> = BTreeMap::new();
-            for one in waiting {
-                by_namespace.entry(one.namespace).or_default().push(one);
-            }
-            join_all(by_namespace.into_iter().map(|(namespace, waiting)| self.ask_for(namespace, waiting))).await;
+async fn forward_batches(service: Service) {
+    loop {
+        let waiting = service.lease().state.take();
+        if waiting.is_empty() {
+            return;
         }
+        let mut by_namespace: BTreeMap<NamespaceId, Vec<Waiting>> = BTreeMap::new();
+        for one in waiting {
+            by_namespace.entry(one.namespace).or_default().push(one);
+        }
+        join_all(by_namespace.into_iter().map(|(namespace, waiting)| forward_batch(&service, namespace, waiting)))
+            .await;
     }
+}
 
-    async fn ask_for(&self, namespace: NamespaceId, waiting: Vec<Waiting>) {
-        // Whoever is left without a word asks alone, and learns why.
-        let Ok(service) = self.numbered(namespace) else { return };
-        let question = Question::KeepAlives(waiting.iter().map(|one| (one.caller.clone(), one.id)).collect());
-        let asked = service.ask::<Together>(QUESTION_PATIENCE, question);
-        let (renewed, revision) = match self.stopping().run_until_cancelled(asked).await {
-            Some(Ok(together)) => together,
-            Some(Err(_)) | None => (Vec::new(), 0),
-        };
-        let renewed = renewed.into_iter().chain(std::iter::repeat(None));
-        for (one, ttl_ms) in waiting.into_iter().zip(renewed) {
-            // Whoever has gone needs no answer.
-            one.told.send(ttl_ms.map(|ttl_ms| (ttl_ms, revision))).ok();
-        }
+async fn forward_batch(service: &Service, namespace: NamespaceId, waiting: Vec<Waiting>) {
+    // A request that gets no answer here asks the leader itself, and learns the reason that way.
+    let Ok(service) = service.namespace_table().find_by_id(namespace) else { return };
+    let question = Question::KeepAlives(waiting.iter().map(|one| (one.caller.clone(), one.id)).collect());
+    let asked = service.stopping().run_until_cancelled(question.ask_leader(&service.core, QUESTION_PATIENCE));
+    let Renewed { ttls_ms, revision } = asked.await.and_then(Result::ok).unwrap_or_default();
+    let renewed = ttls_ms.into_iter().chain(std::iter::repeat(None));
+    for (one, ttl_ms) in waiting.into_iter().zip(renewed) {
+        // The request may have been dropped meanwhile.
+        one.told.send(ttl_ms.map(|ttl_ms| (ttl_ms, revision))).ok();
     }
 }
 

@@ -3,9 +3,11 @@
 //! Invariants: the voters do not change here, so the cluster tolerates as much as before; every step can be repeated
 //! after an interruption. It must not know how the new member is started.
 
-use super::{Context, MemberPatch, MemberStanding, NewMember, Service};
+use super::cluster::CHANGE;
+use super::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember, millis};
 use crate::model::{Failure, Rejection};
-use crate::raft::Member;
+use crate::raft::{Change, Member};
+use std::time::Duration;
 
 /// Names are unique, so a voter whose successor keeps its name gets this suffix until the swap.
 const OUTGOING_SUFFIX: &str = "-replaced";
@@ -18,10 +20,27 @@ pub(crate) struct Replacement {
     pub(crate) has_joined: bool,
 }
 
-impl Service {
+impl Membership<'_> {
+    /// Replaces a voter: adds the new member as a learner if needed, waits for it to catch up, and swaps the two in one
+    /// change.
+    ///
+    /// # Errors
+    /// The same as for `add`, `promote` and `remove`.
+    pub async fn replace(
+        self,
+        context: &Context,
+        old: &str,
+        new: NewMember,
+        wait: Duration,
+        max_lag: u64,
+    ) -> Result<Answer<ClusterMember>, Failure> {
+        let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
+        self.apply_change(Change::Replace { old, new: id, max_lag, wait_ms: millis(wait) }, wait + CHANGE).await
+    }
+
     /// Finds the voter that is to go, and the name that it had before any replacement began.
-    pub(crate) fn find_outgoing(&self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let consensus = &self.inner.parts.consensus;
+    pub(crate) fn find_outgoing(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+        let consensus = &self.core.parts().consensus;
         let find_voter = |name: &str| consensus.find_member(name).filter(|(id, _)| consensus.voters().contains(id));
         let Some((id, member)) =
             find_voter(id_or_name).or_else(|| find_voter(&format!("{id_or_name}{OUTGOING_SUFFIX}")))
@@ -40,17 +59,17 @@ impl Service {
 
     /// Adds the new member as a learner, unless it is one already.
     pub(crate) async fn prepare_replacement(
-        &self,
+        self,
         context: &Context,
         old: &str,
         new: NewMember,
     ) -> Result<Replacement, Failure> {
         context.changes_member(old)?;
         context.changes_member(&new.name)?;
-        self.barrier(context).await?;
+        self.core.barrier(context).await?;
         let (old, outgoing) = self.find_outgoing(old)?;
         let old_id = format!("{old:x}");
-        let namesake = self.inner.parts.consensus.find_member(&new.name);
+        let namesake = self.core.parts().consensus.find_member(&new.name);
         if let Some((id, known)) = &namesake
             && *id != old
             && known.peer_url == new.peer_url
@@ -59,7 +78,7 @@ impl Service {
         }
         if namesake.is_some_and(|(id, _)| id == old) {
             if outgoing.peer_url == new.peer_url
-                && self.cluster_member(&old_id).await?.body.standing != MemberStanding::Unreachable
+                && self.describe(&old_id).await?.body.standing != MemberStanding::Unreachable
             {
                 let problem = format!(
                     "{} is still running at that address: stop it first, or name another host for the new member",
@@ -68,8 +87,8 @@ impl Service {
                 return Err(Rejection::Invalid { field: "peer_url".to_owned(), problem }.into());
             }
             let patch = MemberPatch { name: Some(format!("{}{OUTGOING_SUFFIX}", new.name)), ..MemberPatch::default() };
-            self.patch_member(context, &old_id, patch).await?;
+            self.update(context, &old_id, patch).await?;
         }
-        Ok(Replacement { old, new: self.add_member(context, new).await?.body.id, has_joined: false })
+        Ok(Replacement { old, new: self.add(context, new).await?.body.id, has_joined: false })
     }
 }

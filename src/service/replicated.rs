@@ -3,7 +3,7 @@
 //!
 //! Invariant: nothing that a level brings is proposed below it.
 
-use super::{Context, Service};
+use super::{ClusterSettings, Context, Service};
 use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::model::{Command, Failure, Rejection};
 use std::time::Duration;
@@ -31,18 +31,18 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
     let mut until_asked = 0;
     loop {
         looks.tick().await;
-        if !service.leads() {
+        if !service.core.is_leader() {
             until_asked = 0;
             continue;
         }
-        if service.newest().feature_level() < FEATURE_LEVEL_MAX {
+        if service.core.view().feature_level() < FEATURE_LEVEL_MAX {
             if until_asked == 0 {
-                report(service.raise_feature_level().await);
+                report(service.settings().raise_feature_level().await);
                 until_asked = LOOKS_BETWEEN;
             }
             until_asked -= 1;
         }
-        report(service.replicate(&Context::system(WITHIN), settings()).await);
+        report(service.settings().replicate(&Context::system(WITHIN), settings()).await);
     }
 }
 
@@ -52,38 +52,35 @@ fn report(result: Result<(), Failure>) {
     }
 }
 
-impl Service {
-    /// Proposes what differs from what is replicated.
-    async fn replicate(&self, context: &Context, wanted: Replicated) -> Result<(), Failure> {
+impl ClusterSettings<'_> {
+    /// Proposes the settings that differ from the replicated ones.
+    async fn replicate(self, context: &Context, wanted: Replicated) -> Result<(), Failure> {
         self.set_quota(context, wanted.quota_bytes).await?;
-        let (view, bytes) = (self.newest(), wanted.value_bytes_max);
+        let (view, bytes) = (self.core.view(), wanted.value_bytes_max);
         if view.feature_level() < OWNERS_FEATURE_LEVEL || view.value_bytes_max() == Some(bytes) {
             return Ok(());
         }
         drop(view);
-        self.propose(context, Command::SetValueLimit { bytes }, None).await.map(drop)
+        self.core.propose(context, Command::SetValueLimit { bytes }, None).await.map(drop)
     }
 
-    /// Makes the replicated quota this one.
-    pub async fn set_quota(&self, context: &Context, bytes: u64) -> Result<(), Failure> {
-        if self.newest().stats().quota_bytes == bytes {
+    /// Proposes this quota unless it is already in force.
+    pub async fn set_quota(self, context: &Context, bytes: u64) -> Result<(), Failure> {
+        if self.core.view().stats().quota_bytes == bytes {
             return Ok(());
         }
-        self.propose(context, Command::SetQuota { bytes }, None).await.map(drop)
+        self.core.propose(context, Command::SetQuota { bytes }, None).await.map(drop)
     }
 
-    /// The leader raises the level by itself; who asks right after an upgrade does not wait for its next look.
+    /// Raises the feature level if needed, so that a request right after an upgrade need not wait for the leader's next
+    /// check.
     ///
     /// # Errors
-    /// `Invalid`: a member cannot follow yet.
-    pub(super) async fn ensure_owners_level(&self, context: &Context) -> Result<(), Failure> {
-        self.ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await
-    }
-
-    pub(super) async fn ensure_feature_level(&self, context: &Context, level: u32) -> Result<(), Failure> {
+    /// `Invalid` if a member does not support `level` yet.
+    pub(super) async fn ensure_feature_level(self, context: &Context, level: u32) -> Result<(), Failure> {
         for tries in [true, false] {
-            self.barrier(context).await?;
-            if self.in_default().newest().feature_level() >= level {
+            self.core.barrier(context).await?;
+            if self.core.cluster_view().feature_level() >= level {
                 return Ok(());
             }
             if tries {
@@ -95,18 +92,22 @@ impl Service {
     }
 
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
-    async fn raise_feature_level(&self) -> Result<(), Failure> {
-        let consensus = &self.inner.parts.consensus;
+    async fn raise_feature_level(self) -> Result<(), Failure> {
+        let consensus = &self.core.parts().consensus;
         let about = consensus.about_members(ABOUT).await;
         let members = consensus.members().into_iter();
         let levels = members
             .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
         let Some((level, member)) = levels.min() else { return Ok(()) };
-        if level <= self.in_default().newest().feature_level() {
+        if level <= self.core.cluster_view().feature_level() {
             tracing::debug!(member, "the feature level waits for this member's new release");
             return Ok(());
         }
-        self.in_default().propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None).await?;
+        self.service
+            .in_default()
+            .core
+            .propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None)
+            .await?;
         tracing::info!(level, "all members can follow: the feature level rises, and former releases cannot come back");
         Ok(())
     }

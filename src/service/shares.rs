@@ -2,10 +2,8 @@
 //!
 //! Invariant: what is counted here is for this member alone, and forgotten with it and with the namespace.
 
-use super::admission::Taker;
-use super::auth::EntryRefusal;
+use super::millis;
 use super::queue_orders::QueueOrders;
-use super::{Service, millis};
 use crate::model::NamespaceId;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
@@ -16,11 +14,18 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(super) struct Share {
     pub(super) in_flight: Arc<AtomicU64>,
-    buffered: Arc<AtomicU64>,
+    pub(super) buffered: Arc<AtomicU64>,
     /// The first of its watches that wait for room for what they have to say: the others come after it.
     pub(super) first: tokio::sync::Mutex<()>,
     requests: Mutex<Allowance>,
     pub(super) queue_orders: QueueOrders,
+}
+
+impl Share {
+    /// Counts a request. Returns false if it exceeds the limit per second.
+    pub(super) fn take_request(&self, per_second: u64, now: Duration) -> bool {
+        self.requests.lock().take(per_second, now)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -34,7 +39,7 @@ struct Table {
 }
 
 impl Shares {
-    pub(super) fn of(&self, namespace: NamespaceId, is_there: impl Fn(NamespaceId) -> bool) -> Arc<Share> {
+    pub(super) fn get_or_insert(&self, namespace: NamespaceId, is_there: impl Fn(NamespaceId) -> bool) -> Arc<Share> {
         if let Some(share) = self.0.read().shares.get(&namespace) {
             return Arc::clone(share);
         }
@@ -69,29 +74,6 @@ impl Allowance {
     }
 }
 
-impl Service {
-    pub(super) fn share(&self) -> &Share {
-        self.space.as_ref().map_or(&self.inner.share, |space| &space.share)
-    }
-
-    /// Whether what this namespace takes is missing elsewhere.
-    pub(super) fn has_neighbours(&self) -> bool {
-        self.inner.parts.consensus.readers().are_several()
-    }
-
-    pub(super) fn buffering(&self) -> Taker {
-        Taker { own: Arc::clone(&self.share().buffered), has_neighbours: self.has_neighbours() }
-    }
-
-    /// Counts a request against the namespace's limit per second.
-    pub(super) fn take_request(&self) -> Result<(), EntryRefusal> {
-        let Some(a_second) = self.newest().limits().requests else { return Ok(()) };
-        let now = self.inner.parts.clock.monotonic();
-        let may = self.share().requests.lock().take(a_second, now);
-        if may { Ok(()) } else { Err(EntryRefusal::OverRate(self.clone())) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,9 +88,9 @@ mod tests {
     #[test]
     fn shares_end_with_their_namespaces() {
         let shares = Shares::default();
-        let first = shares.of(1, |_| true);
-        assert!(Arc::ptr_eq(&first, &shares.of(1, |_| true)));
-        shares.of(2, |id| id == 2);
+        let first = shares.get_or_insert(1, |_| true);
+        assert!(Arc::ptr_eq(&first, &shares.get_or_insert(1, |_| true)));
+        shares.get_or_insert(2, |id| id == 2);
         assert_eq!(shares.0.read().shares.len(), 1);
     }
 }

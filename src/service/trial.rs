@@ -1,17 +1,9 @@
-//! Writes that are only tried out: what would become of them, and who would hear of it.
+//! The result of a dry run: what its writes would have changed.
 
-use super::leader::Question;
-use super::{Answer, Context, Service};
 use crate::machine::Trial;
-use crate::model::{Event, EventKind, Failure, KeyRange, Proposal, Reply, codec, limits};
-use crate::watch::Watched;
+use crate::model::{Event, EventKind, Reply, limits};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// How long another member may take to say who watches there.
-const ASK: Duration = Duration::from_millis(500);
 
 /// Noted by what would have been proposed; all of a request's writes go into one.
 #[derive(Debug, Default)]
@@ -47,7 +39,7 @@ impl DryRun {
         self.0.lock().take()
     }
 
-    fn note(&self, trial: &Trial) {
+    pub(super) fn note(&self, trial: &Trial) {
         let mut noted = self.0.lock();
         let tried = noted.get_or_insert_default();
         tried.failed |= matches!(&trial.outcome.result, Ok(Reply::Txn(txn)) if !txn.succeeded);
@@ -70,38 +62,5 @@ impl Tried {
         if self.keys.len() < limits::DRY_RUN_KEYS_MAX {
             self.keys.push(TriedKey { key: event.kv.key.clone(), change });
         }
-    }
-}
-
-impl Service {
-    pub(super) async fn try_out(
-        &self,
-        context: &Context,
-        proposal: &Proposal,
-        dry_run: &DryRun,
-    ) -> Result<Answer<Reply>, Failure> {
-        if let Some(trail) = &context.trail {
-            trail.tried();
-        }
-        self.barrier(context).await?;
-        let view = self.newest();
-        let trial = view.try_out(proposal, self.inner.parts.clock.wall_ms())?;
-        dry_run.note(&trial);
-        let reply = trial.outcome.result?;
-        Ok(self.answer(self.header_at(view.revision()), reply, trial.outcome.replayed))
-    }
-
-    /// Which ranges that show one of these keys are watched, on any member that answers, and by how many.
-    pub async fn watched(&self, keys: Vec<Bytes>) -> Vec<Watched> {
-        let mut all: BTreeMap<KeyRange, u64> = BTreeMap::new();
-        let mut add = |watched: Vec<Watched>| {
-            watched.into_iter().for_each(|watched| *all.entry(watched.range).or_default() += watched.watchers);
-        };
-        add(self.hub().map_or_else(|_| Vec::new(), |hub| hub.watched(&keys)));
-        if let Ok(question) = codec::encode(&Question::Watched(keys).within(self.namespace_id())) {
-            let answers = self.inner.parts.consensus.ask_others(question.into(), ASK).await;
-            answers.iter().filter_map(|answer| codec::decode("answer of a member", answer).ok()).for_each(add);
-        }
-        all.into_iter().map(|(range, watchers)| Watched { range, watchers }).collect()
     }
 }

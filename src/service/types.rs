@@ -1,8 +1,9 @@
 //! What `service` takes and gives, besides the model's own types.
 
 use super::audit::{self, Trail};
-use super::{Certificates, DryRun};
-use crate::model::{Caller, Command, Failure, Fence, KeyRange, KeyValue, Revision, RevisionEvents};
+use super::certificates::Certificates;
+use super::trial::DryRun;
+use crate::model::{Caller, Command, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
 pub use crate::model::{Delimiter, HistoryItem, HistoryOp, HistoryPage, ListOp, ListPage};
 pub use crate::watch::Kinds;
 use bytes::Bytes;
@@ -113,6 +114,13 @@ pub struct Answer<T> {
     pub body: T,
     /// The answer of an earlier request with the same idempotency key.
     pub replayed: bool,
+}
+
+impl<T> Answer<T> {
+    /// An answer that is not a replay.
+    pub(super) fn new(header: Header, body: T) -> Self {
+        Self { header, body, replayed: false }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -331,4 +339,21 @@ pub struct MemberPatch {
     pub name: Option<String>,
     pub peer_url: Option<String>,
     pub client_url: Option<String>,
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Reports a fault of this member to the caller.
+pub(super) fn fault(fault: &Fault) -> Failure {
+    Failure::Fault(fault.to_string())
+}
+
+/// Marks a failure that came after a write, so that the caller is not told that nothing happened.
+pub(super) fn unknown_since(failure: Failure) -> Failure {
+    match failure {
+        Failure::Unavailable { why, .. } => Failure::Unavailable { why, outcome: Outcome::Unknown },
+        other => other,
+    }
 }

@@ -5,24 +5,29 @@
 //! everything that is handed out; a stream holds what it handed out last and nothing else, within the
 //! member's budget; nothing is skipped, and what cannot be said any more is said to be missing.
 
+use super::admission::Taker;
 use super::auth::Rights;
-use super::{Admission, Answer, Change, Context, OnCompacted, Service, WatchRequest, WatchStart, WatchStep};
+use super::questions::Question;
+use super::{Admission, Answer, Change, Context, OnCompacted, Service, WatchRequest, WatchStart, WatchStep, Watches};
 use crate::machine::View;
 use crate::model::{
-    Caller, Event, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents, Why, key, limits,
+    Caller, Event, Failure, KeyRange, KeyValue, ListOp, Rejection, Revision, RevisionEvents, Why, codec, key, limits,
 };
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::watch::WatchLag;
-use crate::watch::{Closed, Group, Handed, Reader, Tag, WatchItem, WatchSpec, Watcher, events_bytes};
+use crate::watch::{Closed, Group, Handed, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 use bytes::Bytes;
 use std::cell::OnceCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior};
 
 /// How long a stream waits for its share of the budget: those whose readers have stalled are cut off.
 const BUFFER_WAIT: Duration = Duration::from_secs(10);
+/// How long another member may take to list its watchers.
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 /// What an entry or event costs besides its key and value.
 const ITEM_OVERHEAD_BYTES: usize = 192;
 /// Entries of one page of the listing.
@@ -55,24 +60,24 @@ struct Listing {
     resume: Option<Bytes>,
 }
 
-impl Service {
-    /// Opens a watch. The answer's revision is its starting point: what is said first is of a later
-    /// one, or is the state there. A start ahead of this member waits for it.
+impl Watches<'_> {
+    /// Opens a watch. The answer's revision is its starting point: the stream begins with the state at that revision,
+    /// or with later changes. A start that is ahead of this member waits for it.
     ///
     /// # Errors
-    /// `Compacted`, unless the request wants to be resynchronised; missing rights; too many streams.
-    pub async fn watch(&self, context: &Context, request: WatchRequest) -> Result<Answer<WatchStream>, Failure> {
+    /// `Compacted` unless the request asks for a resync, a missing right, or too many streams.
+    pub async fn open(self, context: &Context, request: WatchRequest) -> Result<Answer<WatchStream>, Failure> {
         if let Some(revision) = request.min_revision {
-            self.reached(revision, context.timeout).await?;
+            self.core.wait_for_revision(revision, context.timeout).await?;
         }
         request.targets.iter().for_each(|target| context.reads(target));
-        self.ensure_rights_are_current(context).await?;
+        self.core.ensure_rights_are_current(context).await?;
         // Before the first look, so that no change falls between.
-        let rights = self.auth_changes();
-        let view = self.newest();
+        let rights = self.service.auth().subscribe();
+        let view = self.core.view();
         allowed(&view, &context.caller, &request.targets)?;
         if let Some(limit) = view.limits().watches
-            && u64::try_from(self.inner.parts.hubs.streams_of(self.namespace_id())).unwrap_or(u64::MAX) >= limit
+            && u64::try_from(self.core.parts().hubs.streams_of(self.core.namespace.id)).unwrap_or(u64::MAX) >= limit
         {
             return Err(Failure::not_proposed(Why::TooManyStreams));
         }
@@ -86,7 +91,7 @@ impl Service {
             ticks
         });
         let stream = WatchStream {
-            service: self.clone(),
+            service: self.service.clone(),
             caller: context.caller.clone(),
             request,
             watcher,
@@ -97,22 +102,49 @@ impl Service {
             buffered: None,
             ended: false,
         };
-        Ok(self.answer(self.header_at(revision), stream, false))
+        Ok(Answer::new(self.core.header_at(revision), stream))
     }
 
-    /// How far the streams are behind, for a scrape of metrics.
+    /// # Errors
+    /// `NamespaceNotFound` if the namespace has been deleted.
+    pub fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
+        Ok(WatchGroup { service: self.service.clone(), caller, group: self.core.hub()?.group() })
+    }
+
+    /// Measures how far the streams are behind, for the metrics.
     #[must_use]
-    pub fn watch_lag(&self) -> WatchLag {
-        let lag = self.inner.parts.hubs.root().lag();
+    pub fn measure_lag(self) -> WatchLag {
+        let lag = self.core.parts().hubs.root().lag();
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         WatchLag {
             slowest_revisions: lag.slowest_revisions,
             catching_up: number(lag.catching_up),
-            buffered_bytes: self.inner.watch_buffers.taken(),
+            buffered_bytes: self.state.taken(),
         }
     }
 
-    fn begin(&self, view: &View, request: &WatchRequest) -> Result<(Watcher, Option<Box<Listing>>), Failure> {
+    /// `default` counts the watches of all namespaces.
+    pub(super) fn count_open(self) -> usize {
+        let hubs = &self.core.parts().hubs;
+        if self.core.is_default() { hubs.streams() } else { hubs.streams_of(self.core.namespace.id) }
+    }
+
+    /// Lists the watched ranges that contain one of these keys, with their number of watchers on all members that
+    /// answer.
+    pub async fn find_watchers(self, keys: Vec<Bytes>) -> Vec<Watched> {
+        let mut all: BTreeMap<KeyRange, u64> = BTreeMap::new();
+        let mut add = |watched: Vec<Watched>| {
+            watched.into_iter().for_each(|watched| *all.entry(watched.range).or_default() += watched.watchers);
+        };
+        add(self.core.hub().map_or_else(|_| Vec::new(), |hub| hub.watched(&keys)));
+        if let Ok(question) = codec::encode(&Question::Watched(keys).within(self.core.namespace.id)) {
+            let answers = self.core.parts().consensus.ask_others(question.into(), ASK_TIMEOUT).await;
+            answers.iter().filter_map(|answer| codec::decode("answer of a member", answer).ok()).for_each(add);
+        }
+        all.into_iter().map(|(range, watchers)| Watched { range, watchers }).collect()
+    }
+
+    fn begin(self, view: &View, request: &WatchRequest) -> Result<(Watcher, Option<Box<Listing>>), Failure> {
         let asked = match request.start {
             WatchStart::Now if request.initial => return self.resync(view, request, false),
             WatchStart::Now => return Ok((self.follow(request, None)?, None)),
@@ -128,15 +160,15 @@ impl Service {
         };
         match started {
             Err(Failure::Rejected(Rejection::Compacted { .. })) if request.on_compacted == OnCompacted::Resync => {
-                self.resync(&self.newest(), request, true)
+                self.resync(&self.core.view(), request, true)
             }
             started => Ok((started?, None)),
         }
     }
 
-    /// The state at the view's revision, and the changes after it.
+    /// Starts with the state at the view's revision, followed by the changes after it.
     fn resync(
-        &self,
+        self,
         view: &View,
         request: &WatchRequest,
         reset_due: bool,
@@ -147,8 +179,8 @@ impl Service {
         Ok((watcher, Some(Box::new(Listing { revision, reset_due, ranges, resume: None }))))
     }
 
-    fn follow(&self, request: &WatchRequest, after: Option<Revision>) -> Result<Watcher, Failure> {
-        self.hub()?.watch(WatchSpec { targets: request.targets.clone(), after, kinds: request.kinds })
+    fn follow(self, request: &WatchRequest, after: Option<Revision>) -> Result<Watcher, Failure> {
+        self.core.hub()?.watch(WatchSpec { targets: request.targets.clone(), after, kinds: request.kinds })
     }
 }
 
@@ -163,14 +195,6 @@ pub struct WatchGroup {
     service: Service,
     caller: Caller,
     group: Group,
-}
-
-impl Service {
-    /// # Errors
-    /// `NamespaceNotFound`: it has ended.
-    pub fn watch_group(&self, caller: Caller) -> Result<WatchGroup, Failure> {
-        Ok(WatchGroup { service: self.clone(), caller, group: self.hub()?.group() })
-    }
 }
 
 impl WatchGroup {
@@ -192,8 +216,8 @@ impl WatchGroup {
         // Of after the changes were published: whose rights ended before is not told of them.
         let view = OnceCell::new();
         self.group.read(|Handed { tag, targets, revisions }| {
-            let view = view.get_or_init(|| self.service.newest());
-            if self.service.ensure_sound().is_err() || allowed(view, &self.caller, targets).is_err() {
+            let view = view.get_or_init(|| self.service.core.view());
+            if self.service.core.ensure_sound().is_err() || allowed(view, &self.caller, targets).is_err() {
                 return false;
             }
             let changes = revisions.into_iter().map(|events| {
@@ -263,7 +287,7 @@ impl WatchStream {
             return None;
         }
         let step = self.step().await;
-        let step = match step.and_then(|step| self.service.ensure_sound().map(|()| step)) {
+        let step = match step.and_then(|step| self.service.core.ensure_sound().map(|()| step)) {
             Ok(step) => step,
             Err(Failure::Rejected(Rejection::Compacted { .. })) if self.request.on_compacted == OnCompacted::Resync => {
                 self.again()
@@ -271,7 +295,7 @@ impl WatchStream {
             Err(Failure::Rejected(Rejection::Compacted { current, .. }))
                 if mutant::is_active(Mutant::WatchSkipsCompacted) =>
             {
-                self.watcher = self.service.follow(&self.request, Some(current)).ok()?;
+                self.watcher = self.service.watches().follow(&self.request, Some(current)).ok()?;
                 Some(WatchStep::Progress(current))
             }
             Err(failure) => Some(WatchStep::Failed(failure)),
@@ -281,8 +305,8 @@ impl WatchStream {
     }
 
     fn again(&mut self) -> Option<WatchStep> {
-        let view = self.service.newest();
-        match self.service.resync(&view, &self.request, false) {
+        let view = self.service.core.view();
+        match self.service.watches().resync(&view, &self.request, false) {
             Ok((watcher, listing)) => {
                 self.taken.clear();
                 watcher.is_read_by(self.watcher.reader());
@@ -323,7 +347,7 @@ impl WatchStream {
             return Ok(());
         }
         self.rights.mark_unchanged();
-        allowed(&self.service.newest(), &self.caller, &self.request.targets)
+        allowed(&self.service.core.view(), &self.caller, &self.request.targets)
     }
 
     /// Gathers what is at hand, up to a stream's bound.
@@ -339,7 +363,7 @@ impl WatchStream {
     }
 
     async fn changes(&mut self) -> Result<WatchStep, Failure> {
-        let view = self.service.newest();
+        let view = self.service.core.view();
         allowed(&view, &self.caller, &self.request.targets)?;
         let mut changes = Vec::with_capacity(self.taken.len());
         let mut bytes = 0;
@@ -360,7 +384,7 @@ impl WatchStream {
     }
 
     async fn list(&mut self) -> Result<WatchStep, Failure> {
-        let view = self.service.newest();
+        let view = self.service.core.view();
         while let Some(listing) = &mut self.listing {
             let Some(range) = listing.ranges.front().cloned() else {
                 let revision = listing.revision;
@@ -392,25 +416,25 @@ impl WatchStream {
 
     /// Takes a share of the member's budget for what is about to be handed out, to who may still have it then.
     async fn buffer(&mut self, bytes: usize) -> Result<(), Failure> {
-        let (service, buffers) = (&self.service, &self.service.inner.watch_buffers);
-        let by = service.buffering();
+        let Watches { core, state: buffers, .. } = self.service.watches();
+        let by = Taker { own: Arc::clone(&core.namespace.share.buffered), has_neighbours: core.has_neighbours() };
         if let Some(share) = buffers.take(&by, bytes) {
             self.buffered = Some(share);
             return Ok(());
         }
         let share = async {
-            let _first = service.share().first.lock().await;
+            let _first = core.namespace.share.first.lock().await;
             buffers.wait(&by, bytes).await
         };
-        let share = service.stopping().run_until_cancelled(tokio::time::timeout(BUFFER_WAIT, share));
+        let share = core.stopping().run_until_cancelled(tokio::time::timeout(BUFFER_WAIT, share));
         match Box::pin(share).await {
             Some(Ok(share)) => {
                 self.buffered = Some(share);
-                allowed(&self.service.newest(), &self.caller, &self.request.targets)?;
+                allowed(&self.service.core.view(), &self.caller, &self.request.targets)?;
                 Ok(())
             }
             Some(Err(_)) => {
-                self.service.inner.parts.metrics.admission_refused.inc();
+                core.parts().metrics.admission_refused.inc();
                 Err(Failure::not_proposed(Why::Overloaded))
             }
             None => Err(Failure::not_proposed(Why::ShuttingDown)),
@@ -427,7 +451,7 @@ async fn watched(service: &Service, watcher: &mut Watcher, ticks: &mut Option<In
             item = watcher.next() => return item,
             _ = ticks.tick() => {
                 if mutant::is_active(Mutant::BookmarkAhead) {
-                    return WatchItem::Progress(service.newest().revision());
+                    return WatchItem::Progress(service.core.view().revision());
                 }
                 watcher.request_progress();
             }

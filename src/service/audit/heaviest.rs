@@ -77,15 +77,22 @@ impl Heaviest {
     }
 
     /// The most often first, and how often something else may have come.
-    pub(super) fn finish(mut self) -> (Vec<Heavy>, u64) {
+    pub(super) fn finish(mut self) -> Heavies {
         let missed_max = if self.things.len() < self.most {
             0
         } else {
             self.things.iter().map(|heavy| heavy.count).min().unwrap_or(0)
         };
         self.things.sort_by(|a, b| b.count.cmp(&a.count).then_with(|| a.thing.cmp(&b.thing)));
-        (self.things, missed_max)
+        Heavies { things: self.things, missed_max }
     }
+}
+
+/// The most frequent things, and an upper bound for the count of any other.
+#[derive(Debug, Default)]
+pub struct Heavies {
+    pub things: Vec<Heavy>,
+    pub missed_max: u64,
 }
 
 #[cfg(test)]
@@ -100,7 +107,7 @@ mod tests {
         for thing in ["a", "b", "a", "c", "a", "b"] {
             heaviest.add(thing.as_bytes(), thing == "b");
         }
-        let (things, missed_max) = heaviest.finish();
+        let Heavies { things, missed_max } = heaviest.finish();
         let told: Vec<_> =
             things.iter().map(|heavy| (&*heavy.thing, heavy.count, heavy.excess, heavy.writes)).collect();
         assert_eq!(told, [(&b"a"[..], 3, 0, 0), (b"b", 2, 0, 2), (b"c", 1, 0, 0)]);
@@ -121,7 +128,7 @@ mod tests {
                 let (count, written) = exact.entry(thing).or_default();
                 (*count, *written) = (*count + 1, *written + u64::from(writes));
             }
-            let (things, missed_max) = heaviest.finish();
+            let Heavies { things, missed_max } = heaviest.finish();
             assert_eq!(things.iter().map(|heavy| heavy.count).sum::<u64>(), 5_000, "seed {seed}");
             assert!(things.len() <= most && missed_max <= 5_000 / u64::try_from(most).unwrap());
             for heavy in things {

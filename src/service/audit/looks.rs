@@ -3,9 +3,9 @@
 //! Invariants: while nobody looks, a request costs one relaxed load of a flag; a look has memory of a fixed size, whatever
 //! is asked for, and gives it up when it ends.
 
-use super::heaviest::{Heaviest, Heavy};
+use super::heaviest::{Heavies, Heaviest};
 use super::latency::Latencies;
-use super::trail::{Ending, On};
+use super::terms::{Ending, On};
 use crate::model::KeyRange;
 use crate::model::limits::TOP_REQUESTS_MAX;
 use parking_lot::{Mutex, RwLock};
@@ -80,13 +80,6 @@ pub struct Seen {
     /// Each ends with a slash.
     pub prefixes: Heavies,
     pub clients: Heavies,
-}
-
-/// Things that came often, and how often others may have come.
-#[derive(Debug, Default)]
-pub struct Heavies {
-    pub things: Vec<Heavy>,
-    pub missed_max: u64,
 }
 
 #[derive(Debug)]
@@ -215,10 +208,6 @@ impl Counts {
     }
 
     fn finish(self) -> Seen {
-        let heavies = |heaviest: Heaviest| {
-            let (things, missed_max) = heaviest.finish();
-            Heavies { things, missed_max }
-        };
         let mut kinds: Vec<SeenKind> = self
             .kinds
             .into_iter()
@@ -231,7 +220,7 @@ impl Counts {
             })
             .collect();
         kinds.sort_by_key(|kind| (std::cmp::Reverse(kind.requests), kind.api, kind.operation));
-        let (keys, prefixes, clients) = (heavies(self.keys), heavies(self.prefixes), heavies(self.clients));
+        let (keys, prefixes, clients) = (self.keys.finish(), self.prefixes.finish(), self.clients.finish());
         Seen { requests: self.requests, kinds, keys, prefixes, clients }
     }
 }
@@ -252,6 +241,7 @@ fn is_failure(ending: Ending, status: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Heavy;
     use super::*;
     use bytes::Bytes;
 

@@ -11,12 +11,14 @@ mod accounts;
 mod heaviest;
 mod latency;
 mod looks;
+mod terms;
 mod trail;
 
-pub use heaviest::Heavy;
-pub use looks::{Heavies, Look, Seen, SeenKind};
+pub use heaviest::{Heavies, Heavy};
+pub use looks::{Look, Seen, SeenKind};
+pub use terms::Ending;
 pub(super) use trail::changes;
-pub use trail::{Came, Ending, Request, Trail};
+pub use trail::{Came, Request, Trail};
 
 use crate::env::{Clock, moment};
 use crate::model::{KeyRange, LeaseId, Revision};

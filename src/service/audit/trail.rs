@@ -2,18 +2,15 @@
 
 use super::accounts::describe_change;
 use super::looks::{self, Round};
+use super::terms::{Ending, On};
 use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
 use crate::machine::AccountChange;
-use crate::model::rule::Target;
 use crate::model::{
-    AuthCommand, Caller, Command, Failure, KeyId, KeyRange, LeaseId, Need, Op, Rejection, Reply, Revision, Txn, Why,
+    AuthCommand, Caller, Command, Failure, KeyId, KeyRange, LeaseId, Op, Rejection, Reply, Revision, Txn, Why,
 };
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,29 +48,6 @@ impl Came {
     }
 }
 
-/// How a request ended.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Ending {
-    #[default]
-    Done,
-    /// For want of a right, or of somebody known.
-    Refused,
-    Failed,
-    /// It may have happened.
-    Unknown,
-}
-
-impl Ending {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Done => "done",
-            Self::Refused => "refused",
-            Self::Failed => "failed",
-            Self::Unknown => "unknown",
-        }
-    }
-}
-
 /// What the door knows of a request.
 #[derive(Debug, Default)]
 pub struct Request<'a> {
@@ -86,102 +60,6 @@ pub struct Request<'a> {
     pub administers: bool,
     /// It tells nothing of what is stored, whoever asks: nobody is told of it.
     pub is_public: bool,
-}
-
-/// Something that was changed, looked at or asked for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum On {
-    Key(Bytes),
-    Keys(KeyRange),
-    Lease(LeaseId),
-    User(String),
-    Role(String),
-    /// A role that is taken from a user.
-    RevokedRole(String),
-    Token(String),
-    Claims {
-        kind: &'static str,
-        name: String,
-    },
-    Member(String),
-    Namespace(String),
-}
-
-impl On {
-    fn keys(range: &KeyRange) -> Self {
-        range.single_key().map_or_else(|| Self::Keys(range.clone()), |key| Self::Key(key.clone()))
-    }
-
-    fn from_need(need: &Need) -> Option<Self> {
-        match need {
-            Need::Read(range) | Need::Write(range) => Some(match Target::from_range(range) {
-                Target::Keys(_) => Self::keys(range),
-                Target::Claims { kind, pattern } => Self::Claims { kind: kind.singular(), name: pattern },
-            }),
-            Need::Lease(id) | Need::LeaseKeys(id) | Need::Session(id) => Some(Self::Lease(*id)),
-            Need::User(name) => Some(Self::User(name.clone())),
-            Need::Role(name) => Some(Self::Role(name.clone())),
-            Need::Grant | Need::Administer | Need::Operate | Need::Backup | Need::Namespace(_) => None,
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Key(key) => key.len(),
-            Self::Keys(range) => range.start.len() + range.end.as_ref().map_or(0, |end| end.len()),
-            Self::User(name)
-            | Self::Role(name)
-            | Self::RevokedRole(name)
-            | Self::Token(name)
-            | Self::Claims { name, .. }
-            | Self::Member(name)
-            | Self::Namespace(name) => name.len(),
-            Self::Lease(_) => size_of::<LeaseId>(),
-        }
-    }
-
-    fn meets(&self, prefix: &KeyRange) -> bool {
-        match self {
-            Self::Key(key) => prefix.contains(key),
-            Self::Keys(range) => {
-                range.end.as_ref().is_none_or(|end| prefix.start < *end)
-                    && prefix.end.as_ref().is_none_or(|end| range.start < *end)
-            }
-            _ => false,
-        }
-    }
-}
-
-impl Serialize for On {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut members = to.serialize_map(None)?;
-        let mut bytes = |name: &str, bytes: &[u8]| match std::str::from_utf8(bytes) {
-            Ok(text) => members.serialize_entry(name, text),
-            Err(_) => members.serialize_entry(&format!("{name}_base64"), &STANDARD.encode(bytes)),
-        };
-        match self {
-            Self::Key(key) => bytes("key", key)?,
-            Self::Keys(range) if KeyRange::prefix(range.start.clone()) == *range => bytes("prefix", &range.start)?,
-            Self::Keys(KeyRange { start, end }) => {
-                bytes("from", start)?;
-                if let Some(end) = end {
-                    bytes("to", end)?;
-                }
-            }
-            Self::Lease(id) => members.serialize_entry("lease", &format!("{id:016x}"))?,
-            Self::User(name) => members.serialize_entry("user", name)?,
-            Self::Role(name) => members.serialize_entry("role", name)?,
-            Self::RevokedRole(name) => {
-                members.serialize_entry("role", name)?;
-                members.serialize_entry("revoked", &true)?;
-            }
-            Self::Token(name) => members.serialize_entry("token", name)?,
-            Self::Claims { kind, name } => members.serialize_entry(kind, name)?,
-            Self::Member(name) => members.serialize_entry("member", name)?,
-            Self::Namespace(name) => members.serialize_entry("namespace", name)?,
-        }
-        members.end()
-    }
 }
 
 /// One request on its way.
@@ -351,14 +229,14 @@ impl Trail {
     }
 
     /// A command that was sent to the log, and the answer, if there was one.
-    pub(in super::super) fn proposed(&self, command: &Command, reply: Option<(&Reply, Revision)>) {
+    pub(in super::super) fn proposed(&self, command: &Command, reply: Option<&Reply>, revision: Option<Revision>) {
         let mut notes = self.notes.lock();
         let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
         let noted = later.as_mut().unwrap_or(&mut notes);
-        noted.revision = reply.map(|(_, revision)| revision).or(noted.revision);
+        noted.revision = revision.or(noted.revision);
         let succeeded = match reply {
-            Some((Reply::Txn(txn), _)) => Some(txn.succeeded),
-            Some((Reply::Outcome { succeeded, .. }, _)) => Some(*succeeded),
+            Some(Reply::Txn(txn)) => Some(txn.succeeded),
+            Some(Reply::Outcome { succeeded, .. }) => Some(*succeeded),
             _ => None,
         };
         noted.changes |= changes(command);

@@ -1,13 +1,14 @@
-//! Users and named tokens, each as a whole: what REST and the command line manage.
+//! Manages users and turns authentication on and off. Changes of roles and named tokens are proposed here too.
 //!
-//! Invariants: a change is one proposal, so that nothing is half changed; what was changed by somebody else meanwhile is
-//! looked at again; a failure after a change never says that nothing was changed.
+//! Invariants: a change is one proposal, so that nothing is half changed; if somebody else changed a user meanwhile,
+//! the user is read again; a failure after a change never says that nothing was changed.
 
 use super::password::Attempt;
-use super::{Password, Token, refused};
-use crate::machine::{FEATURE_LEVEL_0_3, Holdings, KeyInfo, UserInfo};
-use crate::model::{AuthCommand, AuthRefusal, Caller, Failure, KeyId, Need, Permission, ROOT, ReadyRole, Rejection};
-use crate::service::{Answer, Context, ReadOptions, Service, millis, unknown_since};
+use super::{Password, names, refused};
+use crate::machine::{AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, Holdings, OWNERS_FEATURE_LEVEL, UserInfo};
+use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, PasswordHash, ROOT, Rejection, Reply};
+use crate::service::replicated::is_since;
+use crate::service::{Accounts, Answer, Context, ReadOptions, unknown_since};
 use futures_util::future::join_all;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,62 +16,107 @@ use std::time::Duration;
 /// How often what is there is looked at again.
 const ATTEMPTS: usize = 4;
 const REVOCATIONS_AT_ONCE: usize = 64;
+/// How long a member may take to report its release.
+const ABOUT: Duration = Duration::from_millis(500);
+/// The first release that knows users.
+const SINCE_RELEASE: [u64; 3] = [0, 1, 0];
 
-/// A role as an administrator sees it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RoleInfo {
-    pub name: String,
-    /// `None`: it may do everything.
-    pub permissions: Option<Vec<Permission>>,
-    /// It is always there, and cannot be changed.
-    pub ready: Option<ReadyRole>,
-}
+impl Accounts<'_> {
+    pub async fn enable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
+        self.propose_change(context, AuthCommand::Enable).await
+    }
 
-/// Whom a named token stands for.
-#[derive(Debug, Clone)]
-pub enum KeyHolder {
-    User(String),
-    /// A user of the token's name, made for it, without a password.
-    Roles(Vec<String>),
-}
-
-/// Whether somebody may do something, and by what.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
-    pub allowed: bool,
-    pub because: String,
-}
-
-impl Service {
-    /// Turns authentication on, where somebody can then turn it off again.
+    /// Turns authentication on, but only if root will be able to log in and turn it off again.
     ///
     /// # Errors
-    /// `RootUserMissing`, also of a root who has no password and did not come by a certificate.
-    pub async fn auth_enable_safely(&self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
-        self.barrier(context).await?;
-        let root = self.newest().credentials(ROOT);
+    /// `RootUserMissing`, or `Invalid` if root has no password and did not present a certificate.
+    pub async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
+        self.core.barrier(context).await?;
+        let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
             let problem =
                 "user root has no password: ask for this with root's certificate, or give root one".to_owned();
             return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
         }
-        self.auth_enable(context).await.map(drop)
+        self.enable_auth(context).await.map(drop)
     }
 
-    pub async fn user_infos(&self, context: &Context) -> Result<Answer<Vec<UserInfo>>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
+    /// # Errors
+    /// `Invalid` in a namespace while the cluster has authentication on.
+    pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
+        if self.service.auth().is_enforced_by_cluster() {
+            self.core.view().allows(&context.caller, &Need::Administer)?;
+            let problem = "the cluster has authentication, and so have all its namespaces".to_owned();
+            return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
+        }
+        self.propose_change(context, AuthCommand::Disable).await
+    }
+
+    pub async fn list_names(self, context: &Context) -> Result<Answer<Vec<String>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.users(&context.caller)).await
+    }
+
+    pub async fn list(self, context: &Context) -> Result<Answer<Vec<UserInfo>>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let names = view.users(&context.caller)?;
         let infos = names.iter().map(|name| view.user_info(&context.caller, name)).collect::<Result<_, _>>()?;
-        Ok(self.answer(header, infos, false))
+        Ok(Answer::new(header, infos))
     }
 
-    pub async fn user_info(&self, context: &Context, name: &str) -> Result<Answer<UserInfo>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        Ok(self.answer(header, view.user_info(&context.caller, name)?, false))
+    pub async fn describe(self, context: &Context, name: &str) -> Result<Answer<UserInfo>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.user_info(&context.caller, name)).await
     }
 
-    pub async fn user_create(
-        &self,
+    /// Lists a user's roles. Only that user and root may ask.
+    pub async fn list_user_roles(self, context: &Context, name: &str) -> Result<Answer<Vec<String>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.user(&context.caller, name)).await
+    }
+
+    /// Whether any namespace has a user.
+    pub(crate) fn has_users(self) -> bool {
+        self.service
+            .namespace_table()
+            .list_handles()
+            .into_iter()
+            .any(|service| service.core.view().list_user_names().next().is_some())
+    }
+
+    pub(crate) fn last_login_ms(self, user: &str) -> Option<u64> {
+        self.core.view().last_login_ms(user)
+    }
+
+    pub(crate) async fn list_holdings(self, context: &Context, user: &str) -> Result<Holdings, Failure> {
+        let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        view.allows(&context.caller, &Need::User(user.to_owned()))?;
+        Ok(view.list_holdings(user))
+    }
+
+    /// Whether the caller is this user of this namespace.
+    pub(crate) fn is_own(self, caller: &Caller, user: &str) -> bool {
+        match caller {
+            Caller::User { name, .. } => name == user && self.core.is_default(),
+            Caller::Tenant { name, .. } => name == user,
+            _ => false,
+        }
+    }
+
+    /// Adds a user without roles. A user without a password cannot log in with one.
+    pub async fn add(
+        self,
+        context: &Context,
+        name: String,
+        password: Option<Password>,
+    ) -> Result<Answer<i64>, Failure> {
+        let password = match password {
+            Some(password) => Some(self.hash_password(context, &name, password).await?),
+            None => None,
+        };
+        self.propose_change(context, AuthCommand::UserAdd { name, password }).await
+    }
+
+    /// Adds a user and grants the roles in one proposal.
+    pub async fn create(
+        self,
         context: &Context,
         name: String,
         password: Option<Password>,
@@ -78,36 +124,36 @@ impl Service {
     ) -> Result<Answer<UserInfo>, Failure> {
         let has_password = password.as_ref().is_some_and(|password| !password.text().is_empty());
         let password = match password {
-            Some(password) => Some(self.hashed(context, &name, password).await?),
+            Some(password) => Some(self.hash_password(context, &name, password).await?),
             None => None,
         };
         let mut changes = vec![AuthCommand::UserAdd { name: name.clone(), password }];
         changes.extend(roles.iter().map(|role| AuthCommand::UserGrant { user: name.clone(), role: role.clone() }));
-        let header = self.change_together(context, changes).await?.header;
-        Ok(self.answer(header, UserInfo { name, roles: in_order(roles), has_password }, false))
+        let header = self.propose_changes(context, changes).await?.header;
+        Ok(Answer::new(header, UserInfo { name, roles: in_order(roles), has_password }))
     }
 
-    /// What is `None` stays.
-    pub async fn user_change(
-        &self,
+    /// Changes a user's password and roles in one proposal. `None` keeps the current value.
+    pub async fn update(
+        self,
         context: &Context,
         name: &str,
         password: Option<Password>,
         roles: Option<Vec<String>>,
     ) -> Result<Answer<UserInfo>, Failure> {
         let password = match password {
-            Some(password) => Some(self.hashed(context, name, password).await?),
+            Some(password) => Some(self.hash_password(context, name, password).await?),
             None => None,
         };
         for _ in 0..ATTEMPTS {
-            let user = self.user_info(context, name).await?.body;
+            let user = self.describe(context, name).await?.body;
             let mut changes = Vec::new();
             let mut had = user.roles.clone();
             match password.clone() {
                 Some(password) if user.has_password => {
                     changes.push(AuthCommand::UserPassword { name: name.to_owned(), password });
                 }
-                // Who has none stays without one unless it is made anew, as etcd has it.
+                // As in etcd, a user without a password can get one only by being created again.
                 Some(password) => {
                     changes.push(AuthCommand::UserDelete { name: name.to_owned() });
                     changes.push(AuthCommand::UserAdd { name: name.to_owned(), password: Some(password) });
@@ -122,29 +168,30 @@ impl Service {
             changes.extend(gone.map(|role| AuthCommand::UserRevoke { user: user(), role: role.clone() }));
             let new = wanted.iter().filter(|role| !had.contains(role));
             changes.extend(new.map(|role| AuthCommand::UserGrant { user: user(), role: role.clone() }));
-            match self.change_together(context, changes).await {
+            match self.propose_changes(context, changes).await {
                 Err(Failure::Rejected(Rejection::Auth(AuthRefusal::RoleNotGranted))) => {}
                 changed => {
                     let info = UserInfo { name: user(), roles: in_order(wanted.clone()), has_password };
-                    return changed.map(|answer| self.answer(answer.header, info, false));
+                    return changed.map(|answer| Answer::new(answer.header, info));
                 }
             }
         }
         refused(AuthRefusal::OldRevision)
     }
 
-    /// Whether the caller is this user of this namespace.
-    pub(crate) fn is_own_account(&self, caller: &Caller, user: &str) -> bool {
-        match caller {
-            Caller::User { name, .. } => name == user && self.space.is_none(),
-            Caller::Tenant { name, .. } => name == user,
-            _ => false,
-        }
+    pub async fn set_password(
+        self,
+        context: &Context,
+        name: String,
+        password: Password,
+    ) -> Result<Answer<i64>, Failure> {
+        let password = self.hash_password(context, &name, password).await?;
+        self.propose_change(context, AuthCommand::UserPassword { name, password }).await
     }
 
     /// Changes the caller's password. It takes the current one, so that a leaked token cannot take over the account.
     pub(crate) async fn change_own_password(
-        &self,
+        self,
         context: &Context,
         from: Option<IpAddr>,
         current: &str,
@@ -152,10 +199,15 @@ impl Service {
     ) -> Result<Answer<UserInfo>, Failure> {
         let name = context.caller.name().ok_or(AuthRefusal::NobodyGiven)?;
         context.note_user(name);
-        self.ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
-        let user = self.user_info(context, name).await?.body;
-        let attempt = Attempt { namespace: self.namespace_id(), user: name, password: current, from };
-        match self.pace_attempt(name, from, Box::pin(self.by_password(attempt))).await {
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        let user = self.describe(context, name).await?.body;
+        let attempt = Attempt { namespace: self.core.namespace.id, user: name, password: current, from };
+        match self
+            .service
+            .passwords()
+            .pace_attempt(name, from, Box::pin(self.service.passwords().identify(attempt)))
+            .await
+        {
             // A 401 would tell clients that their log-in has ended.
             Err(failure) if failure.is_access_denied() => {
                 context.trail.iter().for_each(|trail| trail.failed(&failure));
@@ -164,88 +216,142 @@ impl Service {
             }
             checked => drop(checked?),
         }
-        let change = AuthCommand::UserPassword { name: name.to_owned(), password: self.hash_new_password(new).await? };
-        Ok(self.answer(self.change_auth(context, change).await?.header, user, false))
+        let change = AuthCommand::UserPassword {
+            name: name.to_owned(),
+            password: self.service.passwords().hash_new(new).await?,
+        };
+        Ok(Answer::new(self.propose_change(context, change).await?.header, user))
+    }
+
+    /// Sets root's password, creates the user root if needed, and grants it the role root.
+    ///
+    /// # Errors
+    /// `Invalid` if root has no password and logs in by certificate.
+    pub async fn reset_root(self, context: &Context, password: Password) -> Result<(), Failure> {
+        self.core.barrier(context).await?;
+        match self.core.view().credentials(ROOT) {
+            None => self.add(context, ROOT.to_owned(), Some(password)).await.map(drop)?,
+            Some(Credentials { password: None, .. }) => {
+                let problem = "user root has none, and comes in by a certificate".to_owned();
+                return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+            }
+            Some(_) => self.set_password(context, ROOT.to_owned(), password).await.map(drop)?,
+        }
+        self.grant_role(context, ROOT.to_owned(), ROOT.to_owned()).await.map(drop)
+    }
+
+    pub async fn grant_role(self, context: &Context, user: String, role: String) -> Result<Answer<i64>, Failure> {
+        self.propose_change(context, AuthCommand::UserGrant { user, role }).await
+    }
+
+    pub async fn revoke_role(self, context: &Context, user: String, role: String) -> Result<Answer<i64>, Failure> {
+        self.propose_change(context, AuthCommand::UserRevoke { user, role }).await
+    }
+
+    pub async fn delete(self, context: &Context, name: String) -> Result<Answer<i64>, Failure> {
+        self.propose_change(context, AuthCommand::UserDelete { name }).await
     }
 
     /// Removes a user, and returns what the user held. `ends_leases` also works for a user who was removed before.
-    pub(crate) async fn remove_user(
-        &self,
+    pub(crate) async fn delete_with_holdings(
+        self,
         context: &Context,
         name: &str,
         ends_leases: bool,
     ) -> Result<Answer<Holdings>, Failure> {
         let before = self.list_holdings(context, name).await?;
-        match self.user_delete(context, name.to_owned()).await {
+        match self.delete(context, name.to_owned()).await {
             Err(Failure::Rejected(Rejection::Auth(AuthRefusal::UserNotFound(_))))
                 if ends_leases && !before.leases.is_empty() => {}
-            Ok(answer) if !ends_leases => return Ok(self.answer(answer.header, before, false)),
+            Ok(answer) if !ends_leases => return Ok(Answer::new(answer.header, before)),
             deleted => drop(deleted?),
         }
         // The user may have been granted more leases meanwhile, and may be the caller.
         let context = Context { caller: Caller::System, fences: Vec::new(), ..context.clone() };
         let after = self.list_holdings(&context, name).await.map_err(unknown_since)?;
         for leases in after.leases.chunks(REVOCATIONS_AT_ONCE) {
-            for revoked in join_all(leases.iter().map(|id| self.lease_revoke(&context, *id, None))).await {
+            for revoked in join_all(leases.iter().map(|id| self.service.lease().revoke(&context, *id, None))).await {
                 if !matches!(revoked, Err(Failure::Rejected(Rejection::LeaseNotFound(_)))) {
                     revoked.map_err(unknown_since)?;
                 }
             }
         }
-        Ok(self.answer(self.header(), Holdings { tokens: before.tokens, ..after }, false))
+        Ok(Answer::new(self.core.header(), Holdings { tokens: before.tokens, ..after }))
     }
 
-    pub async fn keys(&self, context: &Context) -> Result<Answer<Vec<KeyInfo>>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        Ok(self.answer(header, view.keys(&context.caller)?, false))
+    /// Checks the caller's right first, because hashing is expensive.
+    async fn hash_password(self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
+        context.note_user(user);
+        self.core.view().allows(&context.caller, &Need::Administer)?;
+        // No password matches an empty hash. Unlike a user without a hash, this one can get a password through etcd's API.
+        if password.text().is_empty() && user != ROOT {
+            return Ok(PasswordHash::new(String::new()));
+        }
+        self.service.passwords().hash_new(password).await
     }
 
-    /// A token for a program, which is told once.
-    pub async fn key_create(
-        &self,
-        context: &Context,
-        name: String,
-        holder: KeyHolder,
-        ttl: Option<Duration>,
-    ) -> Result<Answer<(KeyInfo, Token)>, Failure> {
-        let token = self.new_named_token();
-        let (hash, ttl_ms) = (token.hash(), ttl.map(millis));
-        let create = |user: &str| AuthCommand::KeyCreate { hash, name: name.clone(), user: user.to_owned(), ttl_ms };
-        let (user, header) = match holder {
-            KeyHolder::User(user) => {
-                let header = self.change_together(context, vec![create(&user)]).await?.header;
-                (user, header)
-            }
-            KeyHolder::Roles(roles) => {
-                let grant = |role| AuthCommand::UserGrant { user: name.clone(), role };
-                let add = AuthCommand::UserAdd { name: name.clone(), password: None };
-                let changes = std::iter::once(add).chain(roles.into_iter().map(grant)).chain([create(&name)]);
-                (name.clone(), self.change_together(context, changes.collect()).await?.header)
-            }
-        };
-        // As near as this member knows it.
-        let created_ms = self.log_time_now_ms();
-        let ends_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
-        let info = KeyInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
-        Ok(self.answer(header, (info, token), false))
-    }
-
-    pub async fn key_delete(&self, context: &Context, id: KeyId) -> Result<Answer<i64>, Failure> {
-        self.ensure_owners_level(context).await?;
-        self.change_auth(context, AuthCommand::KeyDelete { id }).await
-    }
-
-    pub(super) async fn change_together(
-        &self,
+    pub(super) async fn propose_changes(
+        self,
         context: &Context,
         changes: Vec<AuthCommand>,
     ) -> Result<Answer<i64>, Failure> {
-        self.newest().allows(&context.caller, &Need::Administer)?;
+        self.core.view().allows(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
-            return Ok(self.answer(self.header(), self.newest().auth().1, false));
+            return Ok(Answer::new(self.core.header(), self.core.view().auth().1));
         }
-        self.ensure_owners_level(context).await?;
-        self.change_auth(context, AuthCommand::All { changes }).await
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        self.propose_change(context, AuthCommand::All { changes }).await
+    }
+
+    /// Returns the new revision of users and roles.
+    pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
+        let command = Command::Auth(change.clone());
+        crate::machine::validate(&command)?;
+        self.ensure_all_know_users(context).await?;
+        let grants_take = |change: &AuthCommand| match change {
+            AuthCommand::RoleGrant { permission, .. } => permission.to_take_range().is_some(),
+            _ => false,
+        };
+        if change.list_changes().iter().any(grants_take) {
+            self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        }
+        self.core.barrier(context).await?;
+        let view = self.core.view();
+        // Others must not learn which names exist. Apply refuses them.
+        if view.allows(&context.caller, &Need::Administer).is_ok() {
+            names::check_new_names(&view, &change)?;
+        }
+        let preview = self.core.parts().audit.is_on().then(|| view.preview_auth(&change)).flatten();
+        drop(view);
+        let answer = self.core.propose(context, command, None).await?;
+        let Reply::Auth { auth_revision, .. } = answer.body else {
+            return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
+        };
+        if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
+            trail.note_account_changes(changes, expected_revision == auth_revision);
+        }
+        Ok(Answer::new(answer.header, auth_revision))
+    }
+
+    /// A member whose release predates users could not apply the log once there are any.
+    async fn ensure_all_know_users(self, context: &Context) -> Result<(), Failure> {
+        if self.core.view().feature_level() >= AUTH_FEATURE_LEVEL {
+            return Ok(());
+        }
+        self.core.view().allows(&context.caller, &Need::Administer)?;
+        let consensus = &self.core.parts().consensus;
+        let about = consensus.about_members(ABOUT).await;
+        for (id, member) in consensus.members() {
+            let problem = match about.get(&id) {
+                None => "does not answer",
+                Some(about) if !is_since(&about.version, SINCE_RELEASE) => "is of a release without users",
+                Some(_) => continue,
+            };
+            let problem = format!("member {} {problem}: all members must know users before there are any", member.name);
+            return Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into());
+        }
+        let raise = Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL };
+        self.core.propose(&Context::system(context.timeout), raise, None).await.map(|_| ())
     }
 }
 
@@ -254,4 +360,16 @@ fn in_order(mut roles: Vec<String>) -> Vec<String> {
     roles.sort();
     roles.dedup();
     roles
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn releases_are_told_apart_by_their_numbers() {
+        let knows_users = |version| is_since(version, SINCE_RELEASE);
+        assert!(knows_users("0.1.0") && knows_users("0.10.0") && knows_users("1.0.0") && knows_users("0.1.0-rc.1"));
+        assert!(!knows_users("0.0.9") && !knows_users("") && !knows_users("x"));
+    }
 }

@@ -4,24 +4,19 @@
 //! namespace's own user comes first, and only where there is none that fits, the cluster's is asked for, whose root may
 //! be in all.
 
-use super::password::Attempt;
-use super::tokens::hash_of;
+use super::jwt::{Bearer, OfNamespace};
+use super::password::{Attempt, Password};
+use super::tokens::{MARK, Token, hash_of, issued_ms};
 use super::{AUTHENTICATE, Shown, Signed, jwt, refused};
-use crate::machine::{Credentials, OWNERS_FEATURE_LEVEL};
-use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
-use crate::service::audit::Trail;
-use crate::service::{Context, Service};
-use jwt::{Bearer, OfNamespace};
+use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, Rejection, Why};
+use crate::service::audit::{Came, Trail};
+use crate::service::{Answer, Context, Login, Service, millis};
 use std::net::IpAddr;
+use std::time::Duration;
 
-/// What tokens of programs and of namespaces begin with.
-pub(super) const MARK: &str = "tnr_";
-
-/// The text of a token of a namespace.
-pub(super) fn token_of(namespace: &str, secret: &str) -> String {
-    format!("{MARK}{namespace}.{secret}")
-}
+/// How often a password is checked again because it was changed meanwhile.
+const ISSUE_ATTEMPTS: usize = 4;
 
 /// Of which namespace a token says to be. A secret has no dot.
 fn namespace_of(token: &str) -> Option<OfNamespace<'_>> {
@@ -54,232 +49,267 @@ impl From<Failure> for EntryRefusal {
     }
 }
 
-impl Service {
-    /// Who asks, and the service of the namespace that is meant: the one that the request names, or else its token's.
+impl Login<'_> {
+    /// Identifies the caller. Also returns a handle on the namespace that the request names, or else on its token's.
     ///
     /// # Errors
-    /// As `caller`; `NamespaceNotFound`; `PermissionDenied` where the token is of another.
+    /// `InvalidToken`, `Failed`, `NamespaceNotFound`, or `PermissionDenied` if the token belongs to another namespace.
     pub async fn enter(
-        &self,
+        self,
         named: Option<&str>,
         shown: Shown<'_>,
         from: Option<IpAddr>,
-    ) -> Result<(Bearer, Self), Failure> {
+    ) -> Result<(Bearer, Service), Failure> {
         self.try_enter(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
     }
 
     /// Like `enter`, but tells a namespace's request limit from other overload. If no namespace is named and
     /// the cluster does not know the user, `home` is tried.
     pub(crate) async fn try_enter(
-        &self,
+        self,
         named: Option<&str>,
         home: Option<&str>,
         shown: Shown<'_>,
         from: Option<IpAddr>,
-    ) -> Result<(Bearer, Self), EntryRefusal> {
+    ) -> Result<(Bearer, Service), EntryRefusal> {
+        let table = self.service.namespace_table();
         let own = match shown {
             Shown::Token(token) => match namespace_of(token) {
-                Some(of) => Some(self.of_token(of).await?),
+                Some(of) => Some(self.find_token_namespace(of).await?),
                 None => None,
             },
             _ => None,
         };
         let Some(name) = named else {
-            let service = own.unwrap_or_else(|| self.in_default());
-            service.take_request()?;
-            let home = home.and_then(|name| self.numbered(self.in_default().newest().namespace(name)?).ok());
-            let bearer = service.identify_caller(shown, from, home.as_ref()).await?;
-            let is_at_home = |home: &Self| matches!(bearer.caller, Caller::Tenant { namespace, .. } if namespace == home.namespace_id());
-            let service = home.filter(is_at_home).unwrap_or(service);
+            let service = own.unwrap_or_else(|| self.service.in_default());
+            service.login().count_request()?;
+            let home = home.and_then(|name| table.find_by_id(self.core.cluster_view().namespace(name)?).ok());
+            let bearer = service.login().identify(shown, from, home.as_ref()).await?;
+            let home_id = if let Caller::Tenant { namespace, .. } = bearer.caller { Some(namespace) } else { None };
+            let service = home.filter(|home| home_id == Some(home.core.namespace.id)).unwrap_or(service);
             return Ok((bearer, service));
         };
-        let Some(service) = self.find(name, &Context::system(AUTHENTICATE)).await? else {
-            let bearer = own.unwrap_or_else(|| self.in_default()).caller(shown, from).await?;
-            return Err(self.not_found(name, &bearer.caller).into());
+        let Some(service) = table.find(name, &Context::system(AUTHENTICATE)).await? else {
+            let service = own.unwrap_or_else(|| self.service.in_default());
+            let bearer = service.login().identify(shown, from, None).await?;
+            return Err(table.not_found(name, &bearer.caller).into());
         };
         match own {
-            Some(own) if own.namespace_id() != service.namespace_id() => {
-                own.caller(shown, from).await?;
-                Err(Failure::from(Rejection::PermissionDenied(Need::Namespace(service.namespace_id()))).into())
+            Some(own) if own.core.namespace.id != service.core.namespace.id => {
+                own.login().identify(shown, from, None).await?;
+                Err(Failure::from(Rejection::PermissionDenied(Need::Namespace(service.core.namespace.id))).into())
             }
             _ => {
-                service.take_request()?;
-                Ok((service.caller(shown, from).await?, service))
+                service.login().count_request()?;
+                Ok((service.login().identify(shown, from, None).await?, service))
             }
         }
     }
 
-    /// The service of a namespace for what is open to anybody.
+    /// Returns a handle on a namespace for endpoints that are open to anybody.
     ///
     /// # Errors
     /// `NamespaceNotFound`.
-    pub async fn open(&self, name: &str) -> Result<Self, Failure> {
-        let found = self.find(name, &Context::system(AUTHENTICATE)).await?;
+    pub async fn enter_public(self, name: &str) -> Result<Service, Failure> {
+        let found = self.service.namespace_table().find(name, &Context::system(AUTHENTICATE)).await?;
         found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()).into())
     }
 
-    async fn of_token(&self, of: OfNamespace<'_>) -> Result<Self, Failure> {
+    /// Counts a request against the namespace's limit per second.
+    fn count_request(self) -> Result<(), EntryRefusal> {
+        let Some(a_second) = self.core.view().limits().requests else { return Ok(()) };
+        let now = self.core.parts().clock.monotonic();
+        let may = self.core.namespace.share.take_request(a_second, now);
+        if may { Ok(()) } else { Err(EntryRefusal::OverRate(self.service.clone())) }
+    }
+
+    async fn find_token_namespace(self, of: OfNamespace<'_>) -> Result<Service, Failure> {
         let system = Context::system(AUTHENTICATE);
         let found = match of {
-            OfNamespace::Named(name) => self.find(name, &system).await?,
-            OfNamespace::Numbered(id) => self.numbered(id).ok(),
+            OfNamespace::Named(name) => self.service.namespace_table().find(name, &system).await?,
+            OfNamespace::Numbered(id) => self.service.namespace_table().find_by_id(id).ok(),
         };
         found.ok_or_else(|| AuthRefusal::InvalidToken.into())
     }
 
-    /// Whose request this is. While authentication is off, everybody is `Anonymous`.
+    /// Finds out who sent a request. While authentication is off, everybody is `Anonymous`.
     ///
     /// # Errors
-    /// `InvalidToken` or `Failed`: what was shown does not count.
-    async fn caller(&self, shown: Shown<'_>, from: Option<IpAddr>) -> Result<Bearer, Failure> {
-        self.identify_caller(shown, from, None).await
-    }
-
-    async fn identify_caller(
-        &self,
-        shown: Shown<'_>,
-        from: Option<IpAddr>,
-        home: Option<&Self>,
-    ) -> Result<Bearer, Failure> {
+    /// `InvalidToken` or `Failed` if the credentials are wrong.
+    async fn identify(self, shown: Shown<'_>, from: Option<IpAddr>, home: Option<&Service>) -> Result<Bearer, Failure> {
         let unlimited = |caller| Bearer { caller, ends_ms: None };
         let bearer = match shown {
             Shown::Nothing => unlimited(Caller::Anonymous),
-            // Clients show theirs whether there are users or not: nobody asks the leader about that.
-            Shown::Certificate(_) if !self.is_auth_enabled() => unlimited(Caller::Anonymous),
+            // Clients present a certificate even if there are no users, so it is no reason to ask the leader.
+            Shown::Certificate(_) if !self.service.auth().is_enabled() => unlimited(Caller::Anonymous),
             Shown::Certificate(name) => {
-                let home = home.filter(|_| self.newest().credentials(name).is_none());
-                unlimited(home.unwrap_or(self).by_certificate(name).await?)
+                let home = home.filter(|_| self.core.view().credentials(name).is_none());
+                unlimited(home.unwrap_or(self.service).login().identify_by_certificate(name).await?)
             }
-            Shown::Token(_) | Shown::Password { .. } if !self.may_be_enabled().await => unlimited(Caller::Anonymous),
-            Shown::Token(token) if jwt::is_signed(token) => self.by_signed(token).await?,
-            Shown::Token(token) if namespace_of(token).is_some() => self.by_token(token).await?,
-            Shown::Token(token) => self.in_default().by_token(token).await?,
+            Shown::Token(_) | Shown::Password { .. } if !self.confirm_auth_enabled().await => {
+                unlimited(Caller::Anonymous)
+            }
+            Shown::Token(token) if jwt::is_signed(token) => self.identify_by_jwt(token).await?,
+            Shown::Token(token) if namespace_of(token).is_some() => self.service.tokens().identify(token).await?,
+            Shown::Token(token) => self.service.in_default().tokens().identify(token).await?,
             Shown::Password { user, password } => {
-                let attempt = Attempt { namespace: self.namespace_id(), user, password, from };
-                let fallback = if self.is_below_a_root() { Some(self.in_default()) } else { home.cloned() };
+                let attempt = Attempt { namespace: self.core.namespace.id, user, password, from };
+                let root = self.service.auth().is_enforced_by_cluster().then(|| self.service.in_default());
                 let checked = async {
-                    match (self.by_password(attempt).await, fallback) {
+                    match (self.service.passwords().identify(attempt).await, root.as_ref().or(home)) {
                         (Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))), Some(other)) => {
-                            other.by_password(Attempt { namespace: other.namespace_id(), ..attempt }).await
+                            other.passwords().identify(Attempt { namespace: other.core.namespace.id, ..attempt }).await
                         }
                         (found, _) => found,
                     }
                 };
-                unlimited(self.pace_attempt(user, from, Box::pin(checked)).await?)
+                unlimited(self.service.passwords().pace_attempt(user, from, Box::pin(checked)).await?)
             }
         };
-        self.note_login(&bearer.caller);
+        self.service.tokens().note_login(&bearer.caller);
         Ok(bearer)
     }
 
-    /// The service of the namespace that has the caller's account.
-    pub(crate) fn find_home(&self, caller: &Caller) -> Self {
-        match caller {
-            Caller::Tenant { namespace, .. } if *namespace == self.namespace_id() => self.clone(),
-            Caller::Tenant { namespace, .. } => self.numbered(*namespace).unwrap_or_else(|_| self.clone()),
-            _ => self.in_default(),
-        }
-    }
-
     /// Tells the audit log who a caller is, and which token it showed.
-    pub(crate) fn audit_caller(&self, trail: &Trail, caller: &Caller, shown: Shown<'_>) {
+    pub(crate) fn audit_caller(self, trail: &Trail, caller: &Caller, shown: Shown<'_>) {
         trail.identified(caller);
         if caller.name().is_none() {
             return;
         }
-        let home = self.find_home(caller);
-        trail.note_user_namespace(home.namespace().map_or(DEFAULT_NAME, |name| name));
+        let home = self.service.namespace_table().find_home(caller);
+        trail.note_user_namespace(&home.core.namespace.name);
         if let Shown::Token(token) = shown {
             let hash = hash_of(token);
-            trail.note_token(hash.id(), home.newest().find_named_token(&hash).map(|token| token.name));
+            trail.note_token(hash.id(), home.core.view().find_named_token(&hash).map(|token| token.name));
         }
     }
 
-    /// Whether the cluster's root may be meant where a namespace has no such user.
-    pub(in crate::service) fn is_below_a_root(&self) -> bool {
-        self.space.is_some() && self.in_default().is_auth_enabled()
-    }
-
-    async fn by_signed(&self, token: &str) -> Result<Bearer, Failure> {
-        let (Signed { own, provider }, now_ms) = (&self.inner.auth.signed, self.inner.parts.clock.wall_ms());
+    async fn identify_by_jwt(self, token: &str) -> Result<Bearer, Failure> {
+        let (Signed { own, provider }, now_ms) = (&self.service.auth().state.signed, self.core.parts().clock.wall_ms());
         if let Some(bearer) = own.as_ref().and_then(|own| own.bearer(token, now_ms)) {
             let bearer = bearer?;
             if let Caller::User { name, .. } | Caller::Tenant { name, .. } = &bearer.caller
-                && self.newest().credentials(name).is_none()
+                && self.core.view().credentials(name).is_none()
             {
-                self.barrier(&Context::system(AUTHENTICATE)).await?;
+                self.core.barrier(&Context::system(AUTHENTICATE)).await?;
             }
             return Ok(bearer);
         }
         let Some(provider) = provider else { return refused(AuthRefusal::InvalidToken) };
         let bearer = provider.bearer(token, now_ms).await?;
-        if self.newest().feature_level() < OWNERS_FEATURE_LEVEL {
-            self.ensure_owners_level(&Context::system(AUTHENTICATE)).await?;
+        if self.core.view().feature_level() < OWNERS_FEATURE_LEVEL {
+            self.service.settings().ensure_feature_level(&Context::system(AUTHENTICATE), OWNERS_FEATURE_LEVEL).await?;
         }
         Ok(bearer)
     }
 
-    /// Whoever shows something got it somewhere: perhaps this member has not heard of it yet.
-    async fn may_be_enabled(&self) -> bool {
-        if !self.is_auth_enabled() && self.leader_id().is_some() {
-            self.barrier(&Context::system(AUTHENTICATE)).await.ok();
+    /// A request with credentials suggests that authentication is on, and this member may not have applied that yet.
+    async fn confirm_auth_enabled(self) -> bool {
+        if !self.service.auth().is_enabled() && self.core.parts().consensus.state().leader.is_some() {
+            self.core.barrier(&Context::system(AUTHENTICATE)).await.ok();
         }
-        self.is_auth_enabled()
+        self.service.auth().is_enabled()
     }
 
-    /// The user of this namespace whom a certificate names: `NAME@NAMESPACE`, or `NAME` of the default one. So a
-    /// certificate that one namespace's people have says nothing in another.
+    /// Returns the user of this namespace that a certificate names: `NAME@NAMESPACE`, or `NAME` in `default`. A
+    /// certificate for one namespace therefore names nobody in another.
     #[must_use]
-    pub fn certified<'a>(&self, name: &'a str) -> Option<&'a str> {
-        match self.namespace() {
+    pub fn parse_certified_name(self, name: &str) -> Option<&str> {
+        match self.service.namespace() {
             Some(namespace) => name.strip_suffix(&**namespace)?.strip_suffix('@'),
             None => Some(name),
         }
     }
 
-    async fn by_certificate(&self, certified: &str) -> Result<Caller, Failure> {
-        let of = if self.certified(certified).is_some() { self.clone() } else { self.in_default() };
-        let name = of.certified(certified).unwrap_or(certified);
-        let here = || of.newest().credentials(name).map(|credentials| credentials.since);
+    async fn identify_by_certificate(self, certified: &str) -> Result<Caller, Failure> {
+        let (of, name) = match self.parse_certified_name(certified) {
+            Some(name) => (self.service.clone(), name),
+            None => (self.service.in_default(), certified),
+        };
+        let here = || of.core.view().credentials(name).map(|credentials| credentials.since);
         let mut since = here();
         if since.is_none() {
-            self.barrier(&Context::system(AUTHENTICATE)).await?;
+            self.core.barrier(&Context::system(AUTHENTICATE)).await?;
             since = here();
         }
         let Some(auth_revision) = since else { return refused(AuthRefusal::NobodyCertified(certified.to_owned())) };
-        Ok(of.newest().caller(name.to_owned(), auth_revision))
+        Ok(of.core.view().caller(name.to_owned(), auth_revision))
     }
 
-    pub(super) async fn by_password(&self, attempt: Attempt<'_>) -> Result<Caller, Failure> {
-        let caller = |since| self.newest().caller(attempt.user.to_owned(), since);
-        let here = self.newest().credentials(attempt.user);
-        if let Some(since) = self.matches(here.as_ref(), attempt).await? {
-            return Ok(caller(since));
+    /// Checks a user's password and issues a token. Without `ttl`, the token lasts for the configured time after each
+    /// use.
+    ///
+    /// # Errors
+    /// `NotEnabled`, or `Failed` for both an unknown user and a wrong password.
+    pub async fn authenticate(
+        self,
+        context: &Context,
+        from: Option<IpAddr>,
+        name: String,
+        password: Password,
+        ttl: Option<Duration>,
+    ) -> Result<Answer<Token>, Failure> {
+        if let Some(trail) = &context.trail {
+            trail.came(Came::Password, Some(&name));
+            self.service.namespace().into_iter().for_each(|namespace| trail.within(namespace));
         }
-        self.barrier(&Context::system(AUTHENTICATE)).await?;
-        let now = self.newest().credentials(attempt.user);
-        if now != here
-            && let Some(since) = self.matches(now.as_ref(), attempt).await?
-        {
-            return Ok(caller(since));
+        let attempt = Attempt { namespace: self.core.namespace.id, user: &name, password: password.text(), from };
+        let issue = Box::pin(self.issue_token(context, attempt, ttl));
+        let (caller, answer) = self.service.passwords().pace_attempt(&name, from, issue).await?;
+        self.service.tokens().note_login(&caller);
+        if let Some(trail) = &context.trail {
+            self.audit_caller(trail, &caller, Shown::Token(&answer.body.0));
         }
-        refused(AuthRefusal::Failed)
+        Ok(answer)
     }
 
-    /// Since when the password is the user's, if it is. It takes as long for nobody's.
-    pub(super) async fn matches(
-        &self,
-        stored: Option<&Credentials>,
+    async fn issue_token(
+        self,
+        context: &Context,
         attempt: Attempt<'_>,
-    ) -> Result<Option<i64>, Failure> {
-        let password = stored.and_then(|credentials| credentials.password.as_ref());
-        let right = self.inner.auth.passwords.is_right(attempt, password).await?;
-        Ok(stored.filter(|_| right).map(|credentials| credentials.since))
+        ttl: Option<Duration>,
+    ) -> Result<(Caller, Answer<Token>), Failure> {
+        let name = attempt.user;
+        for _ in 0..ISSUE_ATTEMPTS {
+            self.core.barrier(context).await?;
+            let view = self.core.view();
+            if !view.auth().0 {
+                return refused(AuthRefusal::NotEnabled);
+            }
+            let (credentials, (_, revision)) = (view.credentials(name), view.auth());
+            let caller = view.caller(name.to_owned(), revision);
+            drop(view);
+            let Some(since) = self.service.passwords().verify(credentials.as_ref(), attempt).await? else {
+                if self.service.auth().is_enforced_by_cluster() {
+                    let cluster = self.service.in_default();
+                    let attempt = Attempt { namespace: cluster.core.namespace.id, ..attempt };
+                    return Box::pin(cluster.login().issue_token(context, attempt, ttl)).await;
+                }
+                return refused(AuthRefusal::Failed);
+            };
+            if let (None, Some(own)) = (ttl, &self.service.auth().state.signed.own) {
+                let token = own.issue(&caller, self.core.parts().clock.wall_ms());
+                let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;
+                return Ok((caller, Answer::new(self.core.header(), Token(token))));
+            }
+            let token = self.service.tokens().generate();
+            let ttl_ms = ttl.map_or_else(|| issued_ms(millis(self.service.tokens().state.promised)), millis);
+            let issue = AuthCommand::TokenIssue { hash: token.hash(), user: name.to_owned(), since, ttl_ms };
+            let system = Context::system(context.timeout);
+            match self.core.propose(&system, Command::Auth(issue), None).await {
+                Ok(answer) => return Ok((caller, Answer::new(answer.header, token))),
+                // The password was changed while it was being checked.
+                Err(Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision))) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Err(Failure::not_proposed(Why::Overloaded))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::tokens::token_of;
     use super::*;
 
     #[test]

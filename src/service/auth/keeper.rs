@@ -21,27 +21,27 @@ pub async fn run(service: Service) {
 
 /// Compares while batches are applied, so that streams need look only when something has changed.
 async fn tell(service: &Service) {
-    let mut applied = service.inner.parts.consensus.applied();
+    let mut applied = service.core.parts().consensus.applied();
     loop {
         applied.mark_unchanged();
-        let readers = service.inner.parts.consensus.readers();
-        let now = (service.auth_status_here(), readers.changed_accounts());
-        let now_ms = service.newest().now_ms();
-        let clock = &service.inner.parts.clock;
+        let readers = service.core.parts().consensus.readers();
+        let now = (service.auth().local_status(), readers.changed_accounts());
+        let now_ms = service.core.view().now_ms();
+        let clock = &service.core.parts().clock;
         {
-            let mut log_time = service.inner.auth.tokens.log_time.lock();
+            let mut log_time = service.tokens().state.log_time.lock();
             if log_time.0 != now_ms {
                 *log_time = (now_ms, clock.monotonic());
             }
         }
-        let changed = service.inner.auth.changes.send_if_modified(|told| {
+        let changed = service.auth().state.changes.send_if_modified(|told| {
             *told != now && {
                 *told = now;
                 true
             }
         });
         if changed {
-            service.inner.parts.hubs.nudge();
+            service.core.parts().hubs.nudge();
         }
         if applied.changed().await.is_err() {
             return;
@@ -51,16 +51,18 @@ async fn tell(service: &Service) {
 }
 
 async fn renew(service: &Service) {
-    let tokens = &service.inner.auth.tokens;
+    let tokens = service.tokens().state;
     loop {
         tokens.wanted.notified().await;
         let mut used = tokens.take_used();
         loop {
-            let token_of = |(id, hash): &(NamespaceId, TokenHash)| service.numbered(*id).ok()?.newest().token(hash);
-            used.retain(|used| token_of(used).is_some_and(|token| service.is_due(&token)));
+            let token_of = |(id, hash): &(NamespaceId, TokenHash)| {
+                service.namespace_table().find_by_id(*id).ok()?.core.view().token(hash)
+            };
+            used.retain(|used| token_of(used).is_some_and(|token| service.tokens().is_renewal_due(&token)));
             let Some((namespace, _)) = used.first().copied() else { break };
             let hashes = used.iter().filter(|(of, _)| *of == namespace).map(|(_, hash)| *hash).collect();
-            if let Ok(of) = service.numbered(namespace)
+            if let Ok(of) = service.namespace_table().find_by_id(namespace)
                 && propose(&of, AuthCommand::TokensRenew { hashes }).await
             {
                 // This member may apply it a moment later: until then they seem to be due.
@@ -78,13 +80,13 @@ async fn expire(service: &Service) {
     let mut looks = tokio::time::interval(LOOK);
     loop {
         looks.tick().await;
-        if !service.leads() {
+        if !service.core.is_leader() {
             continue;
         }
-        let (readers, now_ms) = (service.inner.parts.consensus.readers(), service.log_time_now_ms());
+        let (readers, now_ms) = (service.core.parts().consensus.readers(), service.tokens().estimate_log_time_ms());
         let has_ended = |id: &NamespaceId| readers.of(*id)?.view().next_token_end_ms().filter(|end| *end <= now_ms);
         for due in readers.ids().into_iter().filter(|id| has_ended(id).is_some()) {
-            if let Ok(of) = service.numbered(due) {
+            if let Ok(of) = service.namespace_table().find_by_id(due) {
                 propose(&of, AuthCommand::TokensExpire).await;
             }
         }
@@ -95,10 +97,10 @@ async fn expire(service: &Service) {
 async fn record_logins(service: &Service) {
     loop {
         tokio::time::sleep(LOOK).await;
-        let logins = std::mem::take(&mut *service.inner.auth.tokens.logins.lock());
+        let logins = std::mem::take(&mut *service.tokens().state.logins.lock());
         let record = async |(namespace, user): (NamespaceId, String)| {
-            if let Ok(home) = service.numbered(namespace)
-                && home.is_login_due(&user)
+            if let Ok(home) = service.namespace_table().find_by_id(namespace)
+                && home.tokens().is_login_due(&user)
             {
                 propose(&home, AuthCommand::record_login(user)).await;
             }
@@ -108,7 +110,7 @@ async fn record_logins(service: &Service) {
 }
 
 async fn propose(service: &Service, command: AuthCommand) -> bool {
-    let proposed = service.propose(&Context::system(PROPOSE), Command::Auth(command), None).await;
+    let proposed = service.core.propose(&Context::system(PROPOSE), Command::Auth(command), None).await;
     if let Err(failure) = &proposed {
         tracing::debug!(%failure, "tokens were not renewed or removed, the next look tries again");
     }

@@ -4,7 +4,7 @@
 //! not exist; what was found of a password, right or wrong, is remembered only under a keyed hash of it together with
 //! the stored hash it was compared with, so that it ends when that changes; nothing here shows or keeps a password.
 
-use super::places::Places;
+use super::places::{Mark, Places};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use argon2::password_hash::SaltString;
@@ -47,8 +47,6 @@ pub(super) struct Attempt<'a> {
     pub(super) password: &'a str,
     pub(super) from: Option<IpAddr>,
 }
-
-pub(super) type Mark = [u8; 32];
 
 /// What was found of passwords lately, and until when that counts.
 type Found = BTreeMap<Mark, (bool, Duration)>;

@@ -3,12 +3,14 @@
 //! Invariants: no address ever has all places, nor all of those that one user has; whether a user exists decides
 //! nothing here; a place that is dropped is free.
 
-use super::password::Mark;
 use crate::model::limits;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+
+/// A keyed hash that stands for a user name or a password.
+pub(super) type Mark = [u8; 32];
 
 /// What places are counted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

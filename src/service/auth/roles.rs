@@ -3,15 +3,14 @@
 //! Invariant: a change is one proposal, planned against one revision of users and roles. From feature level 4 on it
 //! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
-use super::accounts::RoleInfo;
 use super::refused;
 use crate::machine::{FEATURE_LEVEL_0_3, View};
 use crate::model::auth::ON_CALL;
-use crate::model::rule::list_rules;
+use crate::model::rule::{Rule, list_rules};
 use crate::model::{
-    Access, AuthCommand, AuthRefusal, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
+    Access, AuthCommand, AuthRefusal, Caller, Failure, KeyRange, Need, Permission, ROOT, ReadyRole, Rejection, Why,
 };
-use crate::service::{Answer, Context, ReadOptions, Service};
+use crate::service::{Answer, Context, ReadOptions, Roles};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone)]
@@ -21,29 +20,91 @@ pub(crate) struct RoleEdit {
     pub(crate) new_name: Option<String>,
 }
 
-impl Service {
-    pub async fn role_infos(&self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
+/// A role as an administrator sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoleInfo {
+    pub name: String,
+    /// `None`: it may do everything.
+    pub permissions: Option<Vec<Permission>>,
+    /// Set for a built-in role, which always exists and cannot be changed.
+    pub ready: Option<ReadyRole>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRole {
+    pub info: RoleInfo,
+    pub is_new: bool,
+}
+
+/// Lets one change of roles be planned at a time on this member.
+#[derive(Debug, Default)]
+pub(in crate::service) struct PlanLock(tokio::sync::Mutex<()>);
+
+impl Roles<'_> {
+    pub async fn list_names(self, context: &Context) -> Result<Answer<Vec<String>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.roles(&context.caller)).await
+    }
+
+    pub async fn list(self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         view.allows(&context.caller, &Need::Administer)?;
         let mut names: Vec<String> = view.list_role_names().map(str::to_owned).collect();
         names.sort();
         let infos = names.into_iter().map(|name| role_info(&view, &context.caller, name)).collect::<Result<_, _>>()?;
-        Ok(self.answer(header, infos, false))
+        Ok(Answer::new(header, infos))
     }
 
-    pub async fn role_info(&self, context: &Context, name: &str) -> Result<Answer<RoleInfo>, Failure> {
-        let (header, view) = self.view(context, ReadOptions::default()).await?;
-        Ok(self.answer(header, role_info(&view, &context.caller, name.to_owned())?, false))
+    pub async fn describe(self, context: &Context, name: &str) -> Result<Answer<RoleInfo>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| role_info(view, &context.caller, name.to_owned())).await
     }
 
-    /// A new role, or with `replaces` what an old one permits, in order; and whether it is new.
-    pub async fn role_put(
-        &self,
+    /// Lists a role's permissions for its holders and for root. `None` for the role root, which has all.
+    pub async fn list_permissions(
+        self,
+        context: &Context,
+        name: &str,
+    ) -> Result<Answer<Option<Vec<Permission>>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.role(&context.caller, name)).await
+    }
+
+    /// What these roles allow, as far as this member knows.
+    pub(crate) fn list_rules(self, roles: &[String]) -> impl Iterator<Item = Rule> {
+        let view = self.core.view();
+        roles.iter().filter_map(move |role| view.find_role_rules(role)).flatten()
+    }
+
+    pub(crate) fn list_caller_roles(self, caller: &Caller) -> Vec<String> {
+        self.core.view().list_caller_roles(caller)
+    }
+
+    pub(crate) fn is_builtin(self, name: &str) -> bool {
+        self.core.view().is_builtin_role(name)
+    }
+
+    pub async fn add(self, context: &Context, name: String) -> Result<Answer<i64>, Failure> {
+        self.service.accounts().propose_change(context, AuthCommand::RoleAdd { name }).await
+    }
+
+    pub async fn delete(self, context: &Context, name: String) -> Result<Answer<i64>, Failure> {
+        self.service.accounts().propose_change(context, AuthCommand::RoleDelete { name }).await
+    }
+
+    pub async fn grant(self, context: &Context, role: String, permission: Permission) -> Result<Answer<i64>, Failure> {
+        self.service.accounts().propose_change(context, AuthCommand::RoleGrant { role, permission }).await
+    }
+
+    pub async fn revoke(self, context: &Context, role: String, range: KeyRange) -> Result<Answer<i64>, Failure> {
+        self.service.accounts().propose_change(context, AuthCommand::RoleRevoke { role, range }).await
+    }
+
+    /// Creates a role. With `replaces`, an existing role gets these permissions instead of its own.
+    pub async fn put(
+        self,
         context: &Context,
         name: &str,
         permissions: Vec<Permission>,
         replaces: bool,
-    ) -> Result<Answer<(RoleInfo, bool)>, Failure> {
+    ) -> Result<Answer<StoredRole>, Failure> {
         let plan = |view: &View| {
             let old = match view.role(&context.caller, name) {
                 // Apply lets a store have its own `on-call` while nobody has the ready one.
@@ -54,14 +115,14 @@ impl Service {
                 found => found?,
             };
             let info = RoleInfo { name: name.to_owned(), permissions: Some(permissions.clone()), ready: None };
-            Ok((plan_permissions(name, old.as_deref(), &permissions), (info, old.is_none())))
+            Ok((plan_permissions(name, old.as_deref(), &permissions), StoredRole { info, is_new: old.is_none() }))
         };
         self.carry_out_plan(context, plan).await
     }
 
     /// Grants and revokes single rights, and renames the role for all its users.
-    pub(crate) async fn edit_role(
-        &self,
+    pub(crate) async fn edit(
+        self,
         context: &Context,
         name: &str,
         edit: &RoleEdit,
@@ -92,30 +153,30 @@ impl Service {
 
     /// Proposes the changes that `plan` returns, and plans again if somebody else was faster.
     async fn carry_out_plan<T>(
-        &self,
+        self,
         context: &Context,
         plan: impl Fn(&View) -> Result<(Vec<AuthCommand>, T), Failure>,
     ) -> Result<Answer<T>, Failure> {
-        let clock = &self.inner.parts.clock;
+        let clock = &self.core.parts().clock;
         let deadline = clock.monotonic() + context.timeout;
         // Otherwise many concurrent plans would mostly defeat each other.
-        let _turn = tokio::time::timeout(context.timeout, self.inner.auth.planning.lock()).await;
+        let _turn = tokio::time::timeout(context.timeout, self.state.0.lock()).await;
         while clock.monotonic() < deadline {
-            let (_, view) = self.view(context, ReadOptions::default()).await?;
+            let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
             view.allows(&context.caller, &Need::Administer)?;
             let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth());
             drop(view);
-            if !changes.is_empty() && self.in_default().newest().feature_level() >= FEATURE_LEVEL_0_3 {
+            if !changes.is_empty() && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3 {
                 changes.insert(0, AuthCommand::expect_revision(revision));
             }
-            match self.change_together(context, changes).await {
+            match self.service.accounts().propose_changes(context, changes).await {
                 Err(Failure::Rejected(Rejection::Auth(
                     AuthRefusal::OldRevision
                     | AuthRefusal::PermissionNotGranted
                     | AuthRefusal::RoleNotFound(_)
                     | AuthRefusal::RoleExists(_),
                 ))) => {}
-                changed => return changed.map(|answer| self.answer(answer.header, planned, false)),
+                changed => return changed.map(|answer| Answer::new(answer.header, planned)),
             }
         }
         Err(Failure::not_proposed(Why::Timeout))

@@ -1,36 +1,31 @@
-//! Tokens: whose they are, their issue against a password, and when their use is to be noted.
+//! Tokens: creating and ending them, finding their users, and deciding when a use has to be recorded.
 //!
-//! Invariants: after each use a token counts for at least the whole time that was promised; many uses make one
-//! renewal. So it is issued for longer than that, and renewed while more than that is left.
+//! Invariants: after each use a token stays valid for at least the promised time; many uses cause one renewal. It is
+//! therefore issued for longer than promised, and renewed while more than the promised time is left.
 
-use super::callers::{MARK, token_of};
 use super::jwt::Bearer;
-use super::password::{Attempt, random};
-use super::{AUTHENTICATE, Shown, refused};
-use crate::machine::{FEATURE_LEVEL_0_3, TokenInfo, TokenLife};
-use crate::model::{
-    AuthCommand, AuthRefusal, Caller, Command, Failure, NamespaceId, Outcome, Rejection, TokenHash, Why, limits,
-};
-use crate::service::audit::Came;
-use crate::service::{Answer, Context, Password, Service, millis};
+use super::password::random;
+use super::{AUTHENTICATE, refused};
+use crate::machine::{FEATURE_LEVEL_0_3, KeyInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
+use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, KeyId, NamespaceId, TokenHash, limits};
+use crate::service::{Answer, Context, ReadOptions, Tokens, millis};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How often a password is checked again because it was changed meanwhile.
-const ISSUE_ATTEMPTS: usize = 4;
 /// How often the use of a named token or of an account is noted, for who asks whether it is still needed.
 const NOTE_USE_MS: u64 = 3_600_000;
+/// The prefix of named tokens, and of all tokens outside `default`.
+pub(super) const MARK: &str = "tnr_";
 
 /// A token as its client gets it.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Token(String);
+pub struct Token(pub(super) String);
 
 impl Token {
     #[must_use]
@@ -49,9 +44,8 @@ impl std::fmt::Debug for Token {
     }
 }
 
-/// What is kept for them.
 #[derive(Debug)]
-pub(super) struct Tokens {
+pub(in crate::service) struct TokenState {
     /// How long one counts after its last use.
     pub(super) promised: Duration,
     /// Log time as it was applied last, and when that was.
@@ -65,8 +59,8 @@ pub(super) struct Tokens {
     is_time_current: AtomicBool,
 }
 
-impl Tokens {
-    pub(super) fn new(promised: Duration, now: Duration) -> Self {
+impl TokenState {
+    pub(in crate::service) fn new(promised: Duration, now: Duration) -> Self {
         Self {
             promised,
             log_time: Mutex::new((0, now)),
@@ -77,10 +71,10 @@ impl Tokens {
         }
     }
 
-    fn note_use(&self, token: (NamespaceId, TokenHash)) {
+    fn note_use(&self, namespace: NamespaceId, hash: TokenHash) {
         let mut used = self.used.lock();
         // When there are too many, the next use asks again.
-        if used.len() < limits::AUTH_RENEWALS_MAX && used.insert(token) {
+        if used.len() < limits::AUTH_RENEWALS_MAX && used.insert((namespace, hash)) {
             self.wanted.notify_one();
         }
     }
@@ -91,7 +85,7 @@ impl Tokens {
 }
 
 /// For how long a token is issued: half as long again as it counts after a use, as far as that goes.
-fn issued_ms(promised_ms: u64) -> u64 {
+pub(super) fn issued_ms(promised_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 2).min(limits::AUTH_TOKEN_TTL_MAX_S * 1_000)
 }
 
@@ -105,171 +99,154 @@ pub(super) fn hash_of(token: &str) -> TokenHash {
     TokenHash::new(Sha256::digest(token.as_bytes()).into())
 }
 
-impl Service {
-    pub(super) async fn by_token(&self, token: &str) -> Result<Bearer, Failure> {
+/// Whom a named token stands for.
+#[derive(Debug, Clone)]
+pub enum KeyHolder {
+    User(String),
+    /// A user of the token's name, made for it, without a password.
+    Roles(Vec<String>),
+}
+
+/// Formats a token so that its text tells its namespace.
+pub(super) fn token_of(namespace: &str, secret: &str) -> String {
+    format!("{MARK}{namespace}.{secret}")
+}
+
+impl Tokens<'_> {
+    pub async fn list_named(self, context: &Context) -> Result<Answer<Vec<KeyInfo>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.keys(&context.caller)).await
+    }
+
+    /// Creates a named token for a program. Its text is returned only this once.
+    pub async fn create_named(
+        self,
+        context: &Context,
+        name: String,
+        holder: KeyHolder,
+        ttl: Option<Duration>,
+    ) -> Result<Answer<(KeyInfo, Token)>, Failure> {
+        let token = self.generate_named();
+        let (hash, ttl_ms) = (token.hash(), ttl.map(millis));
+        let create = |user: &str| AuthCommand::KeyCreate { hash, name: name.clone(), user: user.to_owned(), ttl_ms };
+        let (user, header) = match holder {
+            KeyHolder::User(user) => {
+                let header = self.service.accounts().propose_changes(context, vec![create(&user)]).await?.header;
+                (user, header)
+            }
+            KeyHolder::Roles(roles) => {
+                let grant = |role| AuthCommand::UserGrant { user: name.clone(), role };
+                let add = AuthCommand::UserAdd { name: name.clone(), password: None };
+                let changes = std::iter::once(add).chain(roles.into_iter().map(grant)).chain([create(&name)]);
+                (name.clone(), self.service.accounts().propose_changes(context, changes.collect()).await?.header)
+            }
+        };
+        // This member can only estimate it.
+        let created_ms = self.estimate_log_time_ms();
+        let ends_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
+        let info = KeyInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
+        Ok(Answer::new(header, (info, token)))
+    }
+
+    pub async fn delete_named(self, context: &Context, id: KeyId) -> Result<Answer<i64>, Failure> {
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        self.service.accounts().propose_change(context, AuthCommand::KeyDelete { id }).await
+    }
+
+    /// Ends a token, whoever holds it.
+    pub async fn revoke(self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
+        self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
+        let end = AuthCommand::TokenEnd { hash: hash_of(token) };
+        self.service.accounts().propose_change(&Context::system(context.timeout), end).await
+    }
+
+    pub(super) async fn identify(self, token: &str) -> Result<Bearer, Failure> {
         let hash = hash_of(token);
-        let found = match self.newest().token(&hash) {
+        let found = match self.core.view().token(&hash) {
             Some(found) => Some(found),
             None => {
-                self.barrier(&Context::system(AUTHENTICATE)).await?;
-                self.newest().token(&hash)
+                self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+                self.core.view().token(&hash)
             }
         };
         let Some(token) = found else { return refused(AuthRefusal::InvalidToken) };
-        let named_end = self.newest().find_named_token(&hash).and_then(|named| named.ends_ms);
+        let named_end = self.core.view().find_named_token(&hash).and_then(|named| named.ends_ms);
         let ends_ms = match named_end {
-            Some(ends_ms) => Some(self.check_token_end(ends_ms).await?),
+            Some(ends_ms) => Some(self.check_end(ends_ms).await?),
             None => None,
         };
-        if self.is_due(&token) {
-            self.inner.auth.tokens.note_use((self.namespace_id(), hash));
+        if self.is_renewal_due(&token) {
+            self.state.note_use(self.core.namespace.id, hash);
         }
         Ok(Bearer { caller: token.caller, ends_ms })
     }
 
     /// Converts a named token's end from log time to wall time, and refuses the token if that has passed.
-    async fn check_token_end(&self, ends_ms: u64) -> Result<u64, Failure> {
-        let (wall_ms, is_current) = (self.inner.parts.clock.wall_ms(), &self.inner.auth.tokens.is_time_current);
+    async fn check_end(self, ends_ms: u64) -> Result<u64, Failure> {
+        let (wall_ms, is_current) = (self.core.parts().clock.wall_ms(), &self.state.is_time_current);
         // After a restart, log time lacks the downtime until something is written.
         if wall_ms >= ends_ms && !is_current.load(Ordering::Relaxed) {
-            let (cluster, system) = (self.in_default(), Context::system(AUTHENTICATE));
-            Box::pin(cluster.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
-            cluster.barrier(&system).await?;
+            let (cluster, system) = (self.service.in_default(), Context::system(AUTHENTICATE));
+            Box::pin(cluster.core.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
+            cluster.core.barrier(&system).await?;
             is_current.store(true, Ordering::Relaxed);
         }
-        match ends_ms.saturating_sub(self.log_time_now_ms().max(self.newest().now_ms())) {
+        match ends_ms.saturating_sub(self.estimate_log_time_ms().max(self.core.view().now_ms())) {
             0 => refused(AuthRefusal::InvalidToken),
             left_ms => Ok(wall_ms.saturating_add(left_ms)),
         }
     }
 
     /// Has the keeper record that a user authenticated, unless that was recorded within the last hour.
-    pub(super) fn note_login(&self, caller: &Caller) {
+    pub(super) fn note_login(self, caller: &Caller) {
         let (Caller::User { name, auth_revision } | Caller::Tenant { name, auth_revision, .. }) = caller else {
             return;
         };
-        let home = self.find_home(caller);
-        if home.is_login_due(name) && home.newest().credentials(name).is_some_and(|user| user.since <= *auth_revision) {
-            let mut logins = self.inner.auth.tokens.logins.lock();
+        let home = self.service.namespace_table().find_home(caller);
+        if home.tokens().is_login_due(name)
+            && home.core.view().credentials(name).is_some_and(|user| user.since <= *auth_revision)
+        {
+            let mut logins = self.state.logins.lock();
             if logins.len() < limits::AUTH_RENEWALS_MAX {
-                logins.insert((home.namespace_id(), name.clone()));
+                logins.insert((home.core.namespace.id, name.clone()));
             }
         }
     }
 
-    pub(super) fn is_login_due(&self, user: &str) -> bool {
-        let view = self.newest();
-        view.last_login_ms(user).is_none_or(|at_ms| self.log_time_now_ms().saturating_sub(at_ms) >= NOTE_USE_MS)
+    pub(super) fn is_login_due(self, user: &str) -> bool {
+        let view = self.core.view();
+        view.last_login_ms(user).is_none_or(|at_ms| self.estimate_log_time_ms().saturating_sub(at_ms) >= NOTE_USE_MS)
             && !view.is_stopped()
-            && self.in_default().newest().feature_level() >= FEATURE_LEVEL_0_3
+            && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3
     }
 
-    /// Log time stands still while nothing is written; about what it would be now.
-    pub(super) fn log_time_now_ms(&self) -> u64 {
-        let (ms, at) = *self.inner.auth.tokens.log_time.lock();
-        ms.saturating_add(millis(self.inner.parts.clock.monotonic().saturating_sub(at)))
+    /// Estimates the current log time, which stands still while nothing is written.
+    pub(super) fn estimate_log_time_ms(self) -> u64 {
+        let (ms, at) = *self.state.log_time.lock();
+        ms.saturating_add(millis(self.core.parts().clock.monotonic().saturating_sub(at)))
     }
 
-    /// Whether a use of the token is to be noted.
-    pub(super) fn is_due(&self, token: &TokenInfo) -> bool {
-        let now_ms = self.log_time_now_ms();
+    /// Whether a use of the token has to be recorded in the log.
+    pub(super) fn is_renewal_due(self, token: &TokenInfo) -> bool {
+        let now_ms = self.estimate_log_time_ms();
         match token.life {
             TokenLife::Renewed { ttl_ms, ends_ms } => {
-                let below_ms = renewed_below_ms(millis(self.inner.auth.tokens.promised), ttl_ms);
+                let below_ms = renewed_below_ms(millis(self.state.promised), ttl_ms);
                 ends_ms.saturating_sub(now_ms) < below_ms
             }
             TokenLife::Named { used_ms } => used_ms.is_none_or(|used_ms| now_ms.saturating_sub(used_ms) >= NOTE_USE_MS),
         }
     }
 
-    /// A token for a user, against the password. Without a TTL it counts as long after each use as all do.
-    ///
-    /// # Errors
-    /// `NotEnabled`; `Failed`, whether it is the user or the password that is wrong.
-    pub async fn authenticate(
-        &self,
-        context: &Context,
-        from: Option<IpAddr>,
-        (name, password): (String, Password),
-        ttl: Option<Duration>,
-    ) -> Result<Answer<Token>, Failure> {
-        if let Some(trail) = &context.trail {
-            trail.came(Came::Password, Some(&name));
-            self.namespace().into_iter().for_each(|namespace| trail.within(namespace));
-        }
-        let attempt = Attempt { namespace: self.namespace_id(), user: &name, password: password.text(), from };
-        let (caller, answer) =
-            self.pace_attempt(&name, from, Box::pin(self.issue_token(context, attempt, ttl))).await?;
-        self.note_login(&caller);
-        if let Some(trail) = &context.trail {
-            self.audit_caller(trail, &caller, Shown::Token(&answer.body.0));
-        }
-        Ok(answer)
+    /// Named tokens always carry the prefix, so that a leaked one can be recognised.
+    fn generate_named(self) -> Token {
+        let token = self.generate();
+        if self.core.is_default() { Token(format!("{MARK}{}", token.0)) } else { token }
     }
 
-    async fn issue_token(
-        &self,
-        context: &Context,
-        attempt: Attempt<'_>,
-        ttl: Option<Duration>,
-    ) -> Result<(Caller, Answer<Token>), Failure> {
-        let name = attempt.user;
-        for _ in 0..ISSUE_ATTEMPTS {
-            self.barrier(context).await?;
-            let view = self.newest();
-            if !view.auth().0 {
-                return refused(AuthRefusal::NotEnabled);
-            }
-            let (credentials, (_, revision)) = (view.credentials(name), view.auth());
-            let caller = view.caller(name.to_owned(), revision);
-            drop(view);
-            let Some(since) = self.matches(credentials.as_ref(), attempt).await? else {
-                if self.is_below_a_root() {
-                    let cluster = self.in_default();
-                    return Box::pin(cluster.issue_token(
-                        context,
-                        Attempt { namespace: cluster.namespace_id(), ..attempt },
-                        ttl,
-                    ))
-                    .await;
-                }
-                return refused(AuthRefusal::Failed);
-            };
-            if let (None, Some(own)) = (ttl, &self.inner.auth.signed.own) {
-                let token = own.issue(&caller, self.inner.parts.clock.wall_ms());
-                let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;
-                return Ok((caller, self.answer(self.header(), Token(token), false)));
-            }
-            let token = self.new_token();
-            let ttl_ms = ttl.map_or_else(|| issued_ms(millis(self.inner.auth.tokens.promised)), millis);
-            let issue = AuthCommand::TokenIssue { hash: token.hash(), user: name.to_owned(), since, ttl_ms };
-            let system = Context::system(context.timeout);
-            match self.propose(&system, Command::Auth(issue), None).await {
-                Ok(answer) => return Ok((caller, self.answer(answer.header, token, false))),
-                // The password was changed while it was being checked.
-                Err(Failure::Rejected(Rejection::Auth(AuthRefusal::OldRevision))) => {}
-                Err(failure) => return Err(failure),
-            }
-        }
-        Err(Failure::Unavailable { why: Why::Overloaded, outcome: Outcome::NotProposed })
-    }
-
-    /// Ends a token, whoever has it.
-    pub async fn end_token(&self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
-        self.ensure_owners_level(context).await?;
-        self.change_auth(&Context::system(context.timeout), AuthCommand::TokenEnd { hash: hash_of(token) }).await
-    }
-
-    /// Marked, so that it is known where it should not be.
-    pub(super) fn new_named_token(&self) -> Token {
-        let token = self.new_token();
-        if self.space.is_some() { token } else { Token(format!("{MARK}{}", token.0)) }
-    }
-
-    fn new_token(&self) -> Token {
-        let secret: [u8; 32] = random(&*self.inner.parts.entropy);
+    pub(super) fn generate(self) -> Token {
+        let secret: [u8; 32] = random(&*self.core.parts().entropy);
         let secret = URL_SAFE_NO_PAD.encode(secret);
-        Token(self.namespace().map_or_else(|| secret.clone(), |namespace| token_of(namespace, &secret)))
+        Token(self.service.namespace().map_or_else(|| secret.clone(), |namespace| token_of(namespace, &secret)))
     }
 }
 

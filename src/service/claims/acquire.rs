@@ -4,13 +4,12 @@
 //! a task of its own, and its result, unclaimed, leaves the queue.
 
 use super::place::{Hold, Place};
-use super::queue::{gone, read_limit};
+use super::queue::{QueueHead, read_limit};
 use super::{Claim, ClaimRequest, Session, txns};
 use crate::machine::View;
-use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Revision, Txn, TxnReply};
-use crate::service::{Answer, Context, Header, Service, millis, unknown_since};
+use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Txn, TxnReply};
+use crate::service::{Answer, Claims, Context, Header, millis, unknown_since};
 use crate::telemetry::Metrics;
-use std::future::Future;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -47,37 +46,37 @@ impl Drop for Counted {
     }
 }
 
-impl Service {
-    /// Claims, waiting for it at most `wait`; with `wait` zero, only what can be had at once.
+impl Claims<'_> {
+    /// Acquires a claim, waiting at most `wait`. With a `wait` of zero, it succeeds only if the claim is free now.
     ///
     /// # Errors
-    /// Those of a write; `LeaseNotFound` and `ClaimNotFound` if the claim went while it waited.
-    pub async fn claim_acquire(
-        &self,
+    /// Those of a write, and `LeaseNotFound` or `ClaimNotFound` if the claim ended while it waited.
+    pub async fn acquire(
+        self,
         context: &Context,
         request: ClaimRequest,
         wait: Duration,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
         let tries = wait.is_zero() && request.of.kind != ClaimKind::Semaphore;
-        let mut done = self.ask_claim(context, request, (tries, idempotency)).await?;
+        let mut done = self.submit(context, request, tries, idempotency).await?;
         let place = &mut done.place;
         if let Some(claim) = done.claim.take_if(|claim| claim.held) {
             place.keep();
-            return Ok(self.answer(done.header, Acquired::Held(claim), done.replayed));
+            return Ok(Answer { header: done.header, body: Acquired::Held(claim), replayed: done.replayed });
         }
         if tries {
-            let (holder, waiting) = place.others()?;
+            let QueueHead { holder, waiting } = place.others()?;
             place.keep();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
-            return Ok(self.answer(done.header, refused, done.replayed));
+            return Ok(Answer { header: done.header, body: refused, replayed: done.replayed });
         }
         self.wait_for_turn(done, wait).await.map_err(unknown_since)
     }
 
-    async fn wait_for_turn(&self, done: Done, wait: Duration) -> Result<Answer<Acquired>, Failure> {
+    async fn wait_for_turn(self, done: Done, wait: Duration) -> Result<Answer<Acquired>, Failure> {
         let Done { mut place, replayed, .. } = done;
-        let parts = &self.inner.parts;
+        let parts = self.core.parts();
         let (began, _counted) = (parts.clock.monotonic(), Counted::new(&parts.metrics));
         let turn = tokio::time::timeout(wait, place.alive(place.confirmed_turn())).await;
         let waited = parts.clock.monotonic().saturating_sub(began);
@@ -87,88 +86,89 @@ impl Service {
                 place.keep();
                 parts.metrics.claim_handovers.inc();
                 parts.metrics.claim_wait.observe(waited.as_secs_f64());
-                Ok(self.answer(header, Acquired::Held(claim), replayed))
+                Ok(Answer { header, body: Acquired::Held(claim), replayed })
             }
             Err(_) => {
                 place.leave().await?;
-                let (holder, waiting) = place.others()?;
+                let QueueHead { holder, waiting } = place.others()?;
                 place.keep();
                 let refused = Acquired::Refused { holder, waiting, waited_ms: millis(waited) };
-                Ok(self.answer(self.header(), refused, replayed))
+                Ok(Answer { header: self.core.header(), body: refused, replayed })
             }
         }
     }
 
-    /// Queues and answers at once; the client keeps the lease alive itself.
-    pub async fn claim_enqueue(
-        &self,
+    /// Queues a claim and answers at once. The client keeps the lease alive itself.
+    pub async fn enqueue(
+        self,
         context: &Context,
         request: ClaimRequest,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
-        let Done { mut place, claim, header, replayed } =
-            self.ask_claim(context, request, (false, idempotency)).await?;
+        let Done { mut place, claim, header, replayed } = self.submit(context, request, false, idempotency).await?;
         let claim = claim.ok_or_else(not_queued)?;
         place.keep();
         let acquired = if claim.held { Acquired::Held(claim) } else { Acquired::Waiting(claim) };
-        Ok(self.answer(header, acquired, replayed))
+        Ok(Answer { header, body: acquired, replayed })
     }
 
-    /// Claims for as long as the `Hold` is read. `wait` bounds the waiting; without it there is no bound.
-    pub async fn claim_hold(
-        &self,
+    /// Keeps a claim for as long as the `Hold` is polled. Without `wait`, it waits indefinitely.
+    pub async fn hold(
+        self,
         context: &Context,
         request: ClaimRequest,
         wait: Option<Duration>,
     ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
-        let Done { mut place, claim, header, .. } = self.ask_claim(context, request, (false, None)).await?;
+        let Done { mut place, claim, header, .. } = self.submit(context, request, false, None).await?;
         let claim = claim.ok_or_else(not_queued)?;
         if !claim.held && wait.is_some_and(|wait| wait.is_zero()) {
             place.leave().await.map_err(unknown_since)?;
-            let (holder, waiting) = place.others()?;
+            let QueueHead { holder, waiting } = place.others()?;
             place.keep();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
-            return Ok(self.answer(header, Err(refused), false));
+            return Ok(Answer::new(header, Err(refused)));
         }
-        let until = wait.map(|wait| self.inner.parts.clock.monotonic().saturating_add(wait));
-        Ok(self.answer(header, Ok(Hold::new(place, claim, until)), false))
+        let until = wait.map(|wait| self.core.parts().clock.monotonic().saturating_add(wait));
+        Ok(Answer::new(header, Ok(Hold::new(place, claim, until))))
     }
 
-    /// Proposes the request's transaction; `tries` claims only what nobody else does.
-    async fn ask_claim(
-        &self,
+    /// Proposes the request's transaction in a task of its own. With `tries`, it claims only a name that is free.
+    async fn submit(
+        self,
         context: &Context,
         request: ClaimRequest,
-        (tries, idempotency): (bool, Option<Idempotency>),
+        tries: bool,
+        idempotency: Option<Idempotency>,
     ) -> Result<Done, Failure> {
         if let Some(limit) = request.limit.filter(|limit| request.permits > *limit) {
             return Err(too_many_permits(limit));
         }
-        let (service, context) = (self.clone(), context.clone());
-        self.detached(async move { service.ask_now(&context, &request, (tries, idempotency)).await }).await
+        let (service, context) = (self.service.clone(), context.clone());
+        self.run_detached(async move { service.claim().submit_now(&context, &request, tries, idempotency).await }).await
     }
 
-    async fn ask_now(
-        &self,
+    async fn submit_now(
+        self,
         context: &Context,
         request: &ClaimRequest,
-        (tries, idempotency): (bool, Option<Idempotency>),
+        tries: bool,
+        idempotency: Option<Idempotency>,
     ) -> Result<Done, Failure> {
         let (lease, own_ttl_ms) = match &request.session {
-            Session::New { ttl_ms, .. } => (self.new_lease_id(), Some(*ttl_ms)),
+            Session::New { ttl_ms, .. } => (self.service.lease().new_id(), Some(*ttl_ms)),
             Session::Lease(lease) => (*lease, None),
         };
         let txn = if tries { txns::claim_if_free(request, lease) } else { txns::enqueue(request, lease) };
-        let (answer, header, view) = match self.ask_and_look(context, txn, idempotency).await {
+        let (Answer { header, body, replayed }, view) = match self.propose_and_view(context, txn, idempotency).await {
             Ok(answered) => answered,
             Err(failure) => {
                 if own_ttl_ms.is_some() && matches!(failure, Failure::Unavailable { outcome: Outcome::Unknown, .. }) {
-                    self.end_lease_later(context, lease);
+                    self.revoke_lease_later(context, lease);
                 }
                 return Err(failure);
             }
         };
-        let Reply::Txn(reply) = &answer.body else {
+        let Reply::Txn(reply) = &body else {
             return Err(Failure::Fault("the answer to a claim was not kept for its repetition".to_owned()));
         };
         if request.of.kind == ClaimKind::Semaphore
@@ -177,55 +177,11 @@ impl Service {
             return Err(other_limit(request, stored));
         }
         let lease = txns::lease_put(reply).unwrap_or(lease);
-        let (place, claim, limit) =
-            self.place(context, request, (lease, own_ttl_ms), (tries, reply), (&view, header.revision))?;
-        drop(view);
-        if let Some(limit) = limit.filter(|limit| request.permits > *limit) {
-            place.leave().await.map_err(unknown_since)?;
-            return Err(too_many_permits(limit));
-        }
-        Ok(Done { place, claim, header, replayed: answer.replayed })
-    }
-
-    /// The transaction's answer, and a view with the header of a revision that it can be asked for. That is
-    /// the transaction's own: what this member has learned since then, of claims that have gone, nobody has
-    /// confirmed, and it may be as old as the answer was on its way.
-    async fn ask_and_look(
-        &self,
-        context: &Context,
-        txn: Txn,
-        idempotency: Option<Idempotency>,
-    ) -> Result<(Answer<Reply>, Header, View), Failure> {
-        let answer = self.txn(context, txn, idempotency).await?;
-        let header = answer.header.clone();
-        self.reached(header.revision, context.timeout).await.map_err(unknown_since)?;
-        if !answer.replayed {
-            let view = self.newest();
-            if view.compacted_revision() <= header.revision {
-                return Ok((answer, header, view));
-            }
-        }
-        // What was answered once may have ended long ago.
-        self.barrier(context).await.map_err(unknown_since)?;
-        let view = self.newest();
-        Ok((answer, self.header_at(view.revision()), view))
-    }
-
-    /// The place that a transaction was answered with, its claim at that revision, and a semaphore's limit;
-    /// token 0 if a try found another's claim.
-    fn place(
-        &self,
-        context: &Context,
-        request: &ClaimRequest,
-        (lease, own_ttl_ms): (LeaseId, Option<u64>),
-        (tries, reply): (bool, &TxnReply),
-        (view, revision): (&View, Revision),
-    ) -> Result<(Place, Option<Claim>, Option<u64>), Failure> {
         let (of, key) = (&request.of, request.of.claim(lease));
         let leaves = txns::made(reply, &key);
         // The place comes first, so that it takes the claim back if the caller has lost its right meanwhile.
         let mut place = Place {
-            service: self.clone(),
+            service: self.service.clone(),
             context: context.clone(),
             of: of.clone(),
             key,
@@ -235,58 +191,78 @@ impl Service {
             leaves,
             is_waiting: leaves,
         };
-        let claim = self.claim_at(view, &context.caller, of, &place.key, revision)?;
-        let limit = read_limit(view, &context.caller, of, revision)?;
-        place.token = claim.as_ref().map_or(0, |claim| claim.token);
-        place.is_waiting |= claim.as_ref().is_some_and(|claim| !claim.held);
-        // It may have gone since, as far as this member knows.
-        let is_there = view.get(&context.caller, &place.key, 0)?.is_some_and(|kv| kv.create_revision == place.token);
-        let refused = tries && !reply.succeeded && claim.is_none();
-        if !is_there && !refused {
-            place.keep();
-            return Err(gone(view, of, lease));
+        let claim = place.find_claim(&view, header.revision, tries && !reply.succeeded)?;
+        let limit = read_limit(&view, &context.caller, of, header.revision)?;
+        drop(view);
+        if let Some(limit) = limit.filter(|limit| request.permits > *limit) {
+            place.leave().await.map_err(unknown_since)?;
+            return Err(too_many_permits(limit));
         }
-        Ok((place, claim, limit))
+        Ok(Done { place, claim, header, replayed })
     }
 
-    /// It is not known whether this lease was granted: if it was, nobody will use it.
-    fn end_lease_later(&self, context: &Context, lease: LeaseId) {
-        let (service, context) = (self.clone(), context.clone());
-        self.inner.parts.tasks.spawn("end a lease that nobody knows of", async move {
-            if let Err(failure) = service.lease_revoke(&context, lease, None).await {
+    /// Returns the transaction's answer and a view that can be read at the answer's revision. That is normally the
+    /// transaction's own revision: nobody has confirmed the deletions that this member applied since, and they may be
+    /// as old as the answer.
+    async fn propose_and_view(
+        self,
+        context: &Context,
+        txn: Txn,
+        idempotency: Option<Idempotency>,
+    ) -> Result<(Answer<Reply>, View), Failure> {
+        let answer = self.service.kv().txn(context, txn, idempotency).await?;
+        self.core.wait_for_revision(answer.header.revision, context.timeout).await.map_err(unknown_since)?;
+        if !answer.replayed {
+            let view = self.core.view();
+            if view.compacted_revision() <= answer.header.revision {
+                return Ok((answer, view));
+            }
+        }
+        // What was answered once may have ended long ago.
+        self.core.barrier(context).await.map_err(unknown_since)?;
+        let view = self.core.view();
+        Ok((Answer { header: self.core.header_at(view.revision()), ..answer }, view))
+    }
+
+    /// Revokes a lease whose grant had an unknown outcome. If it was granted, nobody will use it.
+    fn revoke_lease_later(self, context: &Context, lease: LeaseId) {
+        let (service, context) = (self.service.clone(), context.clone());
+        self.core.parts().tasks.spawn("end a lease that nobody knows of", async move {
+            if let Err(failure) = service.lease().revoke(&context, lease, None).await {
                 tracing::debug!(%failure, "a lease that may have been granted was not ended; its TTL will");
             }
         });
     }
 
-    /// Runs to its end even if whoever asked goes away.
-    pub(in crate::service) async fn detached<T: Send + 'static>(
-        &self,
+    /// Runs `work` to its end even if the client goes away.
+    pub(in crate::service) async fn run_detached<T: Send + 'static>(
+        self,
         work: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
         let (give, take) = oneshot::channel();
-        self.inner.parts.tasks.spawn("queue a claim", async move {
+        self.core.parts().tasks.spawn("queue a claim", async move {
             // Nobody takes it: it is dropped here, and leaves the queue.
             give.send(work.await).ok();
         });
         take.await.unwrap_or_else(|_| Err(Failure::Fault("a claim's task ended without a word".to_owned())))
     }
 
-    pub(super) async fn claim_txn(
-        &self,
+    /// Returns whether the transaction's conditions held, once this member has applied it.
+    pub(super) async fn run_txn(
+        self,
         context: &Context,
         txn: Txn,
         idempotency: Option<Idempotency>,
-    ) -> Result<(Answer<bool>, Revision), Failure> {
-        let Answer { header, body, replayed } = self.txn(context, txn, idempotency).await?;
+    ) -> Result<Answer<bool>, Failure> {
+        let Answer { header, body, replayed } = self.service.kv().txn(context, txn, idempotency).await?;
         let (succeeded, revision) = match body {
             Reply::Txn(TxnReply { succeeded, revision, .. }) | Reply::Outcome { succeeded, revision } => {
                 (succeeded, revision)
             }
             other => return Err(Failure::Fault(format!("a transaction was answered with {other:?}"))),
         };
-        self.reached(revision, context.timeout).await.map_err(unknown_since)?;
-        Ok((self.answer(header, succeeded, replayed), revision))
+        self.core.wait_for_revision(revision, context.timeout).await.map_err(unknown_since)?;
+        Ok(Answer { header, body: succeeded, replayed })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Claim, ClaimQueue, txns};
 use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision, Why};
-use crate::service::{Answer, Context, ReadOptions, Service, timed_out};
+use crate::service::{Answer, Claims, Context, ReadOptions, Service};
 use crate::watch::{Closed, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
@@ -33,20 +33,21 @@ pub struct Observer {
     told: Option<Leader>,
 }
 
-impl Service {
-    /// The leader publishes another value, as etcd's `Proclaim`.
+impl Claims<'_> {
+    /// Publishes a new value for the leader, like etcd's `Proclaim`.
     ///
     /// # Errors
-    /// `NotLeader` if the claim waits, or stopped leading meanwhile.
-    pub async fn election_proclaim(
-        &self,
+    /// `NotLeader` if the claim is waiting, or has stopped leading meanwhile.
+    pub async fn proclaim(
+        self,
         context: &Context,
-        (of, lease): (&ClaimName, LeaseId),
+        of: &ClaimName,
+        lease: LeaseId,
         value: Bytes,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Claim>, Failure> {
-        self.barrier(context).await?;
-        let queue = self.queue_in(&self.newest(), &context.caller, of)?;
+        self.core.barrier(context).await?;
+        let queue = self.read_queue(&self.core.view(), &context.caller, of)?;
         let claim = queue.find(lease);
         let refused = || match claim {
             None => Failure::from(Rejection::ClaimNotFound { of: of.clone(), lease }),
@@ -58,63 +59,65 @@ impl Service {
             None if idempotency.is_some() => 0,
             None => return Err(refused()),
         };
-        let txn = txns::proclaim(of, (lease, token), value.clone());
-        let (answer, _) = self.claim_txn(context, txn, idempotency).await?;
+        let txn = txns::proclaim(of, lease, token, value.clone());
+        let answer = self.run_txn(context, txn, idempotency).await?;
         let claim = claim.filter(|_| answer.body).ok_or_else(refused)?;
-        Ok(self.answer(answer.header, Claim { value, ..claim.clone() }, answer.replayed))
+        Ok(Answer { header: answer.header, body: Claim { value, ..claim.clone() }, replayed: answer.replayed })
     }
 
-    /// The candidates; while the leader's token is `known`, only after it changed or after `wait`.
-    pub async fn election_wait(
-        &self,
+    /// Lists the candidates once the leader's token differs from `known`, or after `wait`.
+    pub async fn wait_for_new_leader(
+        self,
         context: &Context,
         read: ReadOptions,
-        (of, known): (&ClaimName, Option<Revision>),
+        of: &ClaimName,
+        known: Option<Revision>,
         wait: Duration,
     ) -> Result<Answer<ClaimQueue>, Failure> {
-        let mut watcher = self.follow_claims(of)?;
-        let (mut header, mut view) = self.view(context, read).await?;
+        let mut watcher = self.watch_election(of)?;
+        let (mut header, mut view) = self.core.read_view(context, read).await?;
         let over = tokio::time::sleep(wait);
         tokio::pin!(over);
         loop {
-            let leader = self.queue_head(&view, &context.caller, of)?.holder.map(|claim| claim.token);
+            let leader = self.read_head(&view, &context.caller, of)?.holder.map(|claim| claim.token);
             if leader != known || over.is_elapsed() {
-                return Ok(self.answer(header, self.queue_in(&view, &context.caller, of)?, false));
+                return Ok(Answer::new(header, self.read_queue(&view, &context.caller, of)?));
             }
             drop(view);
             tokio::select! {
-                item = watcher.next() => ended(&item)?,
+                item = watcher.next() => check_open(&item)?,
                 () = &mut over => {}
             }
-            view = self.newest();
-            header = self.header_at(view.revision());
+            view = self.core.view();
+            header = self.core.header_at(view.revision());
         }
     }
 
-    pub async fn election_observe(
-        &self,
+    pub async fn observe_election(
+        self,
         context: &Context,
         read: ReadOptions,
         of: &ClaimName,
     ) -> Result<Answer<Observer>, Failure> {
-        let watcher = self.follow_claims(of)?;
-        let (header, view) = self.view(context, read).await?;
+        let watcher = self.watch_election(of)?;
+        let (header, view) = self.core.read_view(context, read).await?;
         view.allows(&context.caller, &of.claims())?;
-        let (service, context, of) = (self.clone(), context.clone(), of.clone());
-        Ok(self.answer(header, Observer { service, context, of, watcher, told: None }, false))
+        let (service, context, of) = (self.service.clone(), context.clone(), of.clone());
+        Ok(Answer::new(header, Observer { service, context, of, watcher, told: None }))
     }
 
-    fn follow_claims(&self, of: &ClaimName) -> Result<Watcher, Failure> {
+    fn watch_election(self, of: &ClaimName) -> Result<Watcher, Failure> {
         debug_assert!(of.kind == ClaimKind::Election, "only elections are followed");
         let spec = WatchSpec { targets: vec![of.claims()], after: None, kinds: Kinds::ALL };
-        self.hub()?.watch(spec)
+        self.core.hub()?.watch(spec)
     }
 }
 
-fn ended(item: &WatchItem) -> Result<(), Failure> {
+/// Fails if the watcher has been closed.
+pub(in crate::service) fn check_open(item: &WatchItem) -> Result<(), Failure> {
     match item {
         WatchItem::Closed(Closed::Fault(fault)) => Err(fault.clone().into()),
-        WatchItem::Closed(Closed::Stopping | Closed::Compacted) => Err(timed_out(Why::ShuttingDown)),
+        WatchItem::Closed(Closed::Stopping | Closed::Compacted) => Err(Failure::not_proposed(Why::ShuttingDown)),
         WatchItem::Events(_) | WatchItem::Progress(_) | WatchItem::Nudged | WatchItem::Compacted { .. } => Ok(()),
     }
 }
@@ -124,21 +127,21 @@ impl Observer {
     /// again.
     pub async fn next(&mut self) -> Result<Leader, Failure> {
         loop {
-            let view = self.service.newest();
-            let head = self.service.queue_head(&view, &self.context.caller, &self.of)?;
+            let view = self.service.core.view();
+            let head = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
             let leader = Leader { claim: head.holder, revision: view.revision() };
             if self.told.as_ref().is_none_or(|told| !told.says_the_same(&leader)) {
                 self.told = Some(leader.clone());
                 return Ok(leader);
             }
             drop(view);
-            ended(&self.watcher.next().await)?;
+            check_open(&self.watcher.next().await)?;
         }
     }
 
     /// For a bookmark: the newest revision that this member has applied.
     #[must_use]
     pub fn revision(&self) -> Revision {
-        self.service.newest().revision()
+        self.service.core.view().revision()
     }
 }

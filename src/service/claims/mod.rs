@@ -14,9 +14,10 @@ mod queue;
 mod release;
 #[cfg(test)]
 mod tests;
-mod txns;
+pub(super) mod txns;
 
 pub use acquire::Acquired;
+pub(super) use election::check_open;
 pub use election::{Leader, Observer};
 pub use place::{Hold, HoldStep};
 pub use queue::{ClaimList, ClaimPage};

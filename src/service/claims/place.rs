@@ -8,11 +8,10 @@ use super::queue::{QueueHead, Standing, gone};
 use super::{Claim, txns};
 use crate::machine::View;
 use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
-use crate::service::{Context, Header, Service, timed_out, unknown_since};
+use crate::service::{Claims, Context, Header, Service, unknown_since};
 use crate::storage::mutant::{self, Mutant};
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
-use std::future::Future;
 use std::time::Duration;
 
 /// Attempts to leave the queue for a client that has gone; after that the lease's TTL does it.
@@ -46,8 +45,11 @@ impl Drop for Place {
         if self.leaves || self.check_right().is_err() {
             let (service, context) = (self.service.clone(), self.context(WITHDRAWAL_TIMEOUT));
             let (key, token, is_waiting) = (self.key.clone(), self.token, self.is_waiting);
-            let tasks = self.service.inner.parts.tasks.clone();
-            tasks.spawn("leave a queue", async move { service.withdraw(context, &key, token, is_waiting).await });
+            let tasks = self.service.core.parts().tasks.clone();
+            tasks.spawn(
+                "leave a queue",
+                async move { service.claim().withdraw(context, &key, token, is_waiting).await },
+            );
         }
     }
 }
@@ -58,9 +60,29 @@ impl Place {
         (self.leaves, self.is_waiting) = (false, false);
     }
 
+    /// Reads the claim as of `revision` and adopts its token. If `was_refused`, a try found the name taken, so there
+    /// may be no claim. The token is 0 then.
+    pub(super) fn find_claim(
+        &mut self,
+        view: &View,
+        revision: Revision,
+        was_refused: bool,
+    ) -> Result<Option<Claim>, Failure> {
+        let claim = self.service.claim().read_claim(view, &self.context.caller, &self.of, &self.key, revision)?;
+        self.token = claim.as_ref().map_or(0, |claim| claim.token);
+        self.is_waiting |= claim.as_ref().is_some_and(|claim| !claim.held);
+        // This member may already know that the claim has been deleted since.
+        let is_there = view.get(&self.context.caller, &self.key, 0)?.is_some_and(|kv| kv.create_revision == self.token);
+        if is_there || (was_refused && claim.is_none()) {
+            return Ok(claim);
+        }
+        self.keep();
+        Err(gone(view, &self.of, self.lease))
+    }
+
     /// Fails if a waiter has lost the right to its claim.
     fn check_right(&self) -> Result<(), Failure> {
-        if self.is_waiting { self.service.check_claim_right(&self.context, &self.key) } else { Ok(()) }
+        if self.is_waiting { self.service.claim().check_right(&self.context, &self.key) } else { Ok(()) }
     }
 
     fn context(&self, timeout: Duration) -> Context {
@@ -69,12 +91,12 @@ impl Place {
 
     /// Ends when the claim holds, or at least did when this member last looked.
     pub(super) async fn turn(&self) -> Result<(), Failure> {
-        let hub = &self.service.hub()?;
+        let hub = &self.service.core.hub()?;
         let mut own = hub.wait_key(self.key.clone())?;
         let mut before: Option<Before> = None;
         loop {
-            let view = self.service.newest();
-            match self.service.standing(&view, &self.context.caller, &self.of, (&self.key, self.token))? {
+            let view = self.service.core.view();
+            match self.service.claim().read_standing(&view, &self.context.caller, &self.of, &self.key, self.token)? {
                 Standing::Holds => return Ok(()),
                 Standing::Gone => return Err(gone(&view, &self.of, self.lease)),
                 Standing::Behind(keys) => {
@@ -90,7 +112,7 @@ impl Place {
                 running = changed(&mut before) => running,
             };
             if !running {
-                return Err(timed_out(Why::ShuttingDown));
+                return Err(Failure::not_proposed(Why::ShuttingDown));
             }
         }
     }
@@ -102,7 +124,7 @@ impl Place {
         let mut pause = period;
         loop {
             tokio::time::sleep(pause).await;
-            pause = match self.service.lease_keep_alive(&self.context(period), self.lease).await {
+            pause = match self.service.lease().keep_alive(&self.context(period), self.lease).await {
                 Ok(_) => period,
                 Err(refused @ Failure::Rejected(_)) => return refused,
                 Err(_) => again,
@@ -115,7 +137,7 @@ impl Place {
         tokio::select! {
             done = wait => done,
             lost = self.renewals() => Err(lost),
-            () = self.service.stopping().cancelled() => Err(timed_out(Why::ShuttingDown)),
+            () = self.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 
@@ -142,12 +164,12 @@ impl Place {
             _ if mutant::is_active(Mutant::ClaimNotConfirmed) => {}
             // A renewal is a barrier too, once this member has caught up with it, and gives the holder its whole TTL.
             Some(_) => {
-                let kept = self.service.lease_keep_alive(&context, self.lease).await?;
-                self.service.reached(kept.header.revision, WITHDRAWAL_TIMEOUT).await?;
+                let kept = self.service.lease().keep_alive(&context, self.lease).await?;
+                self.service.core.wait_for_revision(kept.header.revision, WITHDRAWAL_TIMEOUT).await?;
             }
-            None => self.service.barrier(&context).await?,
+            None => self.service.core.barrier(&context).await?,
         }
-        let view = self.service.newest();
+        let view = self.service.core.view();
         if view.lease(self.lease).is_none() {
             return Err(Rejection::LeaseNotFound(self.lease).into());
         }
@@ -158,7 +180,7 @@ impl Place {
 
     /// The claim as it stands here now.
     fn look(&self) -> Result<(Header, Claim), Failure> {
-        self.look_at(&self.service.newest())
+        self.look_at(&self.service.core.view())
     }
 
     /// As it stands here now; it is not said to hold, since nobody has confirmed that.
@@ -167,33 +189,36 @@ impl Place {
     }
 
     fn claim_in(&self, view: &View) -> Result<Option<Claim>, Failure> {
-        let claim = self.service.claim_at(view, &self.context.caller, &self.of, &self.key, view.revision())?;
+        let claim =
+            self.service.claim().read_claim(view, &self.context.caller, &self.of, &self.key, view.revision())?;
         Ok(claim.filter(|claim| claim.token == self.token))
     }
 
     fn look_at(&self, view: &View) -> Result<(Header, Claim), Failure> {
         let claim = self.claim_in(view)?.ok_or_else(|| gone(view, &self.of, self.lease))?;
-        Ok((self.service.header_at(view.revision()), claim))
+        Ok((self.service.core.header_at(view.revision()), claim))
     }
-}
 
-impl Place {
     /// Leaves the queue now.
     pub(super) async fn leave(&self) -> Result<(), Failure> {
         if self.leaves {
             let txn = txns::remove(&[(self.key.clone(), self.token)]);
-            let answer = self.service.txn(&self.context(WITHDRAWAL_TIMEOUT), txn, None).await?;
-            self.service.reached(answer.header.revision, WITHDRAWAL_TIMEOUT).await.map_err(unknown_since)?;
+            let answer = self.service.kv().txn(&self.context(WITHDRAWAL_TIMEOUT), txn, None).await?;
+            self.service
+                .core
+                .wait_for_revision(answer.header.revision, WITHDRAWAL_TIMEOUT)
+                .await
+                .map_err(unknown_since)?;
         }
         Ok(())
     }
 
     /// Who holds, and how many others wait.
-    pub(super) fn others(&self) -> Result<(Option<Claim>, u64), Failure> {
-        let view = self.service.newest();
-        let QueueHead { holder, waiting } = self.service.queue_head(&view, &self.context.caller, &self.of)?;
+    pub(super) fn others(&self) -> Result<QueueHead, Failure> {
+        let view = self.service.core.view();
+        let QueueHead { holder, waiting } = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
         let is_waiting = self.claim_in(&view)?.is_some_and(|claim| !claim.held);
-        Ok((holder, waiting - u64::from(is_waiting)))
+        Ok(QueueHead { holder, waiting: waiting - u64::from(is_waiting) })
     }
 }
 
@@ -234,15 +259,16 @@ async fn changed(before: &mut Option<Before>) -> bool {
     }
 }
 
-impl Service {
-    pub(in crate::service) fn check_claim_right(&self, context: &Context, key: &Bytes) -> Result<(), Failure> {
-        self.authorize(&context.caller, &txns::remove(&[(key.clone(), 0)]))
+impl Claims<'_> {
+    pub(in crate::service) fn check_right(self, context: &Context, key: &Bytes) -> Result<(), Failure> {
+        self.service.auth().authorize(&context.caller, &txns::remove(&[(key.clone(), 0)]))
     }
 
-    /// Deletes a claim of a client that has gone, if it is still that claim. If the client has lost its right, the member
-    /// deletes a claim that `is_waiting` itself. One that was held stays until its TTL ends: its holder may still be at work.
+    /// Deletes the claim of a client that has gone, if the key still has that token. If the client has lost its right,
+    /// the member deletes a waiting claim itself. A held one stays until its TTL ends, since its holder may still be at
+    /// work.
     pub(in crate::service) async fn withdraw(
-        &self,
+        self,
         mut context: Context,
         key: &Bytes,
         token: Revision,
@@ -250,7 +276,7 @@ impl Service {
     ) {
         let mut pause = Duration::from_millis(50);
         for _ in 0..WITHDRAWALS {
-            match self.txn(&context, txns::remove(&[(key.clone(), token)]), None).await {
+            match self.service.kv().txn(&context, txns::remove(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
                 Err(failure) => tracing::debug!(%failure, "a claim could not be withdrawn yet"),
@@ -316,7 +342,7 @@ impl Hold {
     async fn renew(&mut self) -> Result<(), Failure> {
         let Some(ttl_ms) = self.place.own_ttl_ms else { return Ok(()) };
         let within = Duration::from_millis(ttl_ms).saturating_sub(self.pause());
-        let renewed = self.place.service.lease_keep_alive(&self.place.context(within), self.place.lease).await;
+        let renewed = self.place.service.lease().keep_alive(&self.place.context(within), self.place.lease).await;
         self.renew_soon = matches!(renewed, Err(Failure::Unavailable { .. }));
         match renewed {
             Ok(_) | Err(Failure::Unavailable { .. }) => Ok(()),
@@ -326,14 +352,14 @@ impl Hold {
 
     async fn holding(&mut self) -> Result<HoldStep, Failure> {
         let place = &self.place;
-        let mut own = place.service.hub()?.wait_key(place.key.clone())?;
+        let mut own = place.service.core.hub()?.wait_key(place.key.clone())?;
         place.look()?;
         tokio::select! {
             running = own.changed() => if !running {
-                return Err(timed_out(Why::ShuttingDown));
+                return Err(Failure::not_proposed(Why::ShuttingDown));
             },
             () = tokio::time::sleep(self.pause()) => {}
-            () = place.service.stopping().cancelled() => return Err(timed_out(Why::ShuttingDown)),
+            () = place.service.stopping().cancelled() => return Err(Failure::not_proposed(Why::ShuttingDown)),
         }
         self.renew().await?;
         self.place.look().map(|(_, claim)| HoldStep::Stands(claim))
@@ -341,14 +367,14 @@ impl Hold {
 
     async fn waiting(&mut self) -> Result<HoldStep, Failure> {
         let place = &self.place;
-        let now = place.service.inner.parts.clock.monotonic();
+        let now = place.service.core.parts().clock.monotonic();
         let left = self.until.map_or(Duration::MAX, |until| until.saturating_sub(now));
         let pause = self.pause();
         tokio::select! {
             confirmed = place.confirmed_turn() => {
                 let (_, claim) = confirmed?;
                 self.held = true;
-                place.service.inner.parts.metrics.claim_handovers.inc();
+                place.service.core.parts().metrics.claim_handovers.inc();
                 self.place.is_waiting = false;
                 Ok(HoldStep::Stands(claim))
             }
@@ -358,10 +384,10 @@ impl Hold {
                     return self.place.waits().map(|(_, claim)| HoldStep::Stands(claim));
                 }
                 place.leave().await?;
-                let (holder, waiting) = place.others()?;
+                let QueueHead { holder, waiting } = place.others()?;
                 Ok(HoldStep::Refused { holder, waiting })
             }
-            () = place.service.stopping().cancelled() => Err(timed_out(Why::ShuttingDown)),
+            () = place.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 }

@@ -1,13 +1,14 @@
 //! Reading queues of claims.
 
 use super::{Claim, ClaimQueue};
-use crate::machine::{Queued, View};
+use crate::machine::{QueueOrder, Queued, View};
 use crate::model::claim::{holders, holders_by_permits, permits};
 use crate::model::{
     Caller, ClaimKind, ClaimName, Delimiter, Failure, KeyRange, KeyValue, LeaseId, ListOp, RangeOp, RangeSort,
     Rejection, Revision,
 };
-use crate::service::{Answer, Context, ReadOptions, Service};
+use crate::service::core::Namespace;
+use crate::service::{Answer, Claims, Context, ReadOptions};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -40,28 +41,26 @@ pub(super) enum Standing {
     Gone,
 }
 
-impl Service {
-    pub async fn claim_queue(
-        &self,
+impl Claims<'_> {
+    pub async fn get_queue(
+        self,
         context: &Context,
         read: ReadOptions,
         of: &ClaimName,
     ) -> Result<Answer<ClaimQueue>, Failure> {
         context.reads(&of.claims());
-        let (header, view) = self.view(context, read).await?;
-        let queue = self.queue_in(&view, &context.caller, of)?;
-        Ok(self.answer(header, queue, false))
+        self.core.read(context, read, |view| self.read_queue(view, &context.caller, of)).await
     }
 
-    /// Queues by name. A lock or election that nobody claims is not listed; a semaphore is as long as its
-    /// limit is kept.
-    pub async fn claim_queues(
-        &self,
+    /// Lists queues by name. Locks and elections without claims are left out. A semaphore is listed while its limit is
+    /// stored.
+    pub async fn list_queues(
+        self,
         context: &Context,
         read: ReadOptions,
         list: ClaimList,
     ) -> Result<Answer<ClaimPage>, Failure> {
-        let (header, view) = self.view(context, read).await?;
+        let (header, view) = self.core.read_view(context, read).await?;
         let root = list.kind.root();
         let range = KeyRange::prefix(ClaimName::new(list.kind, list.name_prefix).base());
         let listing = ListOp {
@@ -76,22 +75,22 @@ impl Service {
             ClaimKind::Lock | ClaimKind::Election => page.prefixes,
         };
         let names = keys.iter().filter_map(|key| ClaimName::of_key(list.kind, key));
-        let items = names.map(|(of, _)| self.queue_in(&view, &context.caller, &of)).collect::<Result<_, _>>()?;
-        Ok(self.answer(header, ClaimPage { items, next: page.next }, false))
+        let items = names.map(|(of, _)| self.read_queue(&view, &context.caller, &of)).collect::<Result<_, _>>()?;
+        Ok(Answer::new(header, ClaimPage { items, next: page.next }))
     }
 
-    pub(super) fn queue_in(&self, view: &View, caller: &Caller, of: &ClaimName) -> Result<ClaimQueue, Failure> {
+    pub(super) fn read_queue(self, view: &View, caller: &Caller, of: &ClaimName) -> Result<ClaimQueue, Failure> {
         let revision = view.revision();
         let sorted = view.range(caller, &RangeOp { sort: RangeSort::Create, ..RangeOp::newest(of.claims()) })?.kvs;
         let limit = read_limit(view, caller, of, revision)?;
         let holding = holders(of, limit.unwrap_or(0), &sorted);
-        let claims = sorted.iter().enumerate().map(|(position, kv)| self.claim_of(view, of, kv, (position, holding)));
+        let claims = sorted.iter().enumerate().map(|(position, kv)| self.make_claim(view, of, kv, position, holding));
         Ok(ClaimQueue { of: of.clone(), limit, claims: claims.collect(), revision })
     }
 
-    /// One claim as it stood at a revision, with what is left of its lease now.
-    pub(super) fn claim_at(
-        &self,
+    /// Reads one claim as of `revision`, with its lease's current remaining time.
+    pub(super) fn read_claim(
+        self,
         view: &View,
         caller: &Caller,
         of: &ClaimName,
@@ -102,28 +101,30 @@ impl Service {
         let place = self.with_queue_order(view, caller, &of.claims(), revision, |order| {
             Some((order.position(key)?, count_holders(of, limit, order.entries())))
         })?;
-        Ok(view.get(caller, key, revision)?.zip(place).map(|(kv, place)| self.claim_of(view, of, &kv, place)))
+        let found = view.get(caller, key, revision)?.zip(place);
+        Ok(found.map(|(kv, (position, holding))| self.make_claim(view, of, &kv, position, holding)))
     }
 
     /// The first holder, and how many claims are waiting.
-    pub(super) fn queue_head(&self, view: &View, caller: &Caller, of: &ClaimName) -> Result<QueueHead, Failure> {
+    pub(super) fn read_head(self, view: &View, caller: &Caller, of: &ClaimName) -> Result<QueueHead, Failure> {
         let limit = read_limit(view, caller, of, 0)?;
         self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
             let holding = count_holders(of, limit, order.entries());
             let first = order.entries().front().filter(|_| holding > 0);
             let first = first.map(|first| view.get(caller, &first.key, 0)).transpose()?.flatten();
-            let holder = first.map(|kv| self.claim_of(view, of, &kv, (0, holding)));
+            let holder = first.map(|kv| self.make_claim(view, of, &kv, 0, holding));
             Ok(QueueHead { holder, waiting: (order.entries().len() - holding) as u64 })
         })?
     }
 
     /// Where the claim with this key and token stands.
-    pub(super) fn standing(
-        &self,
+    pub(super) fn read_standing(
+        self,
         view: &View,
         caller: &Caller,
         of: &ClaimName,
-        (key, token): (&Bytes, Revision),
+        key: &Bytes,
+        token: Revision,
     ) -> Result<Standing, Failure> {
         let limit = read_limit(view, caller, of, 0)?;
         self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
@@ -139,7 +140,7 @@ impl Service {
         })
     }
 
-    fn claim_of(&self, view: &View, of: &ClaimName, kv: &KeyValue, (position, holding): (usize, usize)) -> Claim {
+    fn make_claim(self, view: &View, of: &ClaimName, kv: &KeyValue, position: usize, holding: usize) -> Claim {
         let lease = view.lease(kv.lease);
         Claim {
             of: of.clone(),
@@ -152,8 +153,21 @@ impl Service {
             value: kv.value.clone(),
             permits: if of.kind == ClaimKind::Semaphore { permits(&kv.value) } else { 1 },
             ttl_ms: lease.map_or(0, |lease| lease.ttl_ms),
-            remaining_ms: self.lease_left_ms(kv.lease),
+            remaining_ms: self.service.lease().remaining_ms(kv.lease),
         }
+    }
+
+    /// Calls `read` with the order of the keys under the prefix `range` at `revision`.
+    pub(in crate::service) fn with_queue_order<T>(
+        self,
+        view: &View,
+        caller: &Caller,
+        range: &KeyRange,
+        revision: Revision,
+        read: impl FnOnce(&QueueOrder) -> T,
+    ) -> Result<T, Failure> {
+        let Namespace { reader, share, .. } = &self.core.namespace;
+        share.queue_orders.read(reader, view, caller, range, revision, read)
     }
 }
 

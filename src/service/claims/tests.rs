@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 async fn grant(service: &Service, id: LeaseId) {
     let grant = LeaseGrant { id: Some(id), ttl_ms: 600_000, ..LeaseGrant::default() };
-    service.lease_grant(&context(LONG), grant, None).await.unwrap();
+    service.lease().grant(&context(LONG), grant, None).await.unwrap();
 }
 
 fn request(of: &ClaimName, lease: LeaseId) -> ClaimRequest {
@@ -24,7 +24,7 @@ const WAITER: LeaseId = 2;
 const NEXT: LeaseId = 3;
 
 async fn take(service: &Service, of: &ClaimName, lease: LeaseId) {
-    let taken = service.claim_acquire(&context(LONG), request(of, lease), Duration::ZERO, None).await.unwrap();
+    let taken = service.claim().acquire(&context(LONG), request(of, lease), Duration::ZERO, None).await.unwrap();
     assert!(matches!(taken.body, Acquired::Held(_)), "{taken:?}");
 }
 
@@ -41,7 +41,7 @@ async fn held_lock() -> (Members, ClaimName) {
 
 /// Whose claims a member knows of, in their order.
 fn claims(service: &Service, of: &ClaimName) -> Vec<LeaseId> {
-    let queue = service.queue_in(&service.newest(), &Caller::System, of).unwrap();
+    let queue = service.claim().read_queue(&service.core.view(), &Caller::System, of).unwrap();
     queue.claims.iter().map(|claim| claim.lease).collect()
 }
 
@@ -56,13 +56,13 @@ enum Door {
 async fn enter(service: Service, door: Door, of: ClaimName, lease: LeaseId) -> Result<String, Failure> {
     match door {
         Door::Claims => {
-            let told = service.claim_acquire(&context(LONG), request(&of, lease), LONG, None).await?;
+            let told = service.claim().acquire(&context(LONG), request(&of, lease), LONG, None).await?;
             Ok(format!("{:?}", told.body))
         }
         Door::Queues => {
             let name = "_tenure/locks/l".into();
             let asked = QueueRequest { name, lease: Some(lease), ttl_ms: 0, value: None };
-            Ok(format!("{:?}", service.queue_enter(&context(LONG), asked).await?.body))
+            Ok(format!("{:?}", service.queue().enter(&context(LONG), asked).await?.body))
         }
     }
 }
@@ -97,11 +97,11 @@ async fn left_behind(door: Door) {
     eventually("the waiter is queued", || claims(3) == [HOLDER, WAITER]).await;
     // Registered as well: for its own claim and for the one before it.
     eventually("the waiter waits", || members.watchers(3) == 2).await;
-    first.claim_release(&context(LONG), (&of, HOLDER), None).await.unwrap();
+    first.claim().release(&context(LONG), &of, HOLDER, None).await.unwrap();
     eventually("its member knows", || claims(3) == [WAITER]).await;
     members.cluster.net.cut.lock().insert(3);
     // The others go on: the waiter's lease ends, and another takes the lock.
-    first.lease_revoke(&context(LONG), WAITER, None).await.unwrap();
+    first.lease().revoke(&context(LONG), WAITER, None).await.unwrap();
     take(first, &of, NEXT).await;
     assert_eq!(claims(3), [WAITER], "its member knew of it: nothing was tried");
     members.wake_watchers(3);
@@ -138,11 +138,11 @@ async fn learned_late(door: Door) {
     late.hold_applying();
     let mut waiter = wait_at(third, door, &of);
     eventually("the waiter is queued", || claims(1) == [HOLDER, WAITER]).await;
-    first.claim_release(&context(LONG), (&of, HOLDER), None).await.unwrap();
+    first.claim().release(&context(LONG), &of, HOLDER, None).await.unwrap();
     let released = members.cluster.nodes[&1].consensus.state().applied;
     eventually("its member has logged that", || late.consensus.state().committed >= released).await;
     members.cluster.net.cut.lock().insert(3);
-    first.lease_revoke(&context(LONG), WAITER, None).await.unwrap();
+    first.lease().revoke(&context(LONG), WAITER, None).await.unwrap();
     take(first, &of, NEXT).await;
     assert_eq!(claims(3), [HOLDER], "its member did not wait: nothing was tried");
     late.apply_on();

@@ -11,7 +11,7 @@ fn compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op, target }
 }
 
-fn put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
+pub(in crate::service) fn put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
     Op::Put(PutOp { key: key.clone(), value, content_type: None, lease, prev_kv: false, ignore_value: false })
 }
 
@@ -81,7 +81,7 @@ pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
 }
 
 /// Deletes the claims if they are still those.
-pub(super) fn remove(keys: &[(Bytes, Revision)]) -> Txn {
+pub(in crate::service) fn remove(keys: &[(Bytes, Revision)]) -> Txn {
     let compares =
         keys.iter().map(|(key, token)| compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
     let deletes = keys.iter().map(|(key, _)| Op::Delete { range: KeyRange::key(key.clone()), prev_kv: false });
@@ -96,7 +96,7 @@ pub(super) fn forget_limit(of: &ClaimName) -> Txn {
 }
 
 /// The leader says something else.
-pub(super) fn proclaim(of: &ClaimName, (lease, token): (LeaseId, Revision), value: Bytes) -> Txn {
+pub(super) fn proclaim(of: &ClaimName, lease: LeaseId, token: Revision, value: Bytes) -> Txn {
     let fence = Fence { of: of.clone(), token };
     let put = put(&of.claim(lease), value, LeaseChoice::Keep);
     Txn { compares: vec![Compare::holder(fence)], success: vec![put], failure: Vec::new() }

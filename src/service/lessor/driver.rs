@@ -157,12 +157,12 @@ impl Driver {
         // Those beyond the bound come up again at once.
         let later = due.split_off(within_keys(&view, &due));
         self.lessor.settle(namespace, &later);
-        if due.is_empty() { Ok(()) } else { self.end(term, (namespace, &view), &due).await }
+        if due.is_empty() { Ok(()) } else { self.end(term, namespace, &view, &due).await }
     }
 
     /// A proposal that may be in the log stays one until another that comes after it is answered: until
     /// then these leases must not be renewed, also if this task ends here because leadership did.
-    async fn end(&self, term: u64, (namespace, view): (NamespaceId, &View), due: &[Due]) -> Result<(), Failure> {
+    async fn end(&self, term: u64, namespace: NamespaceId, view: &View, due: &[Due]) -> Result<(), Failure> {
         let leases: Vec<LeaseStart> = due.iter().filter_map(|due| start_of(view, due.id)).collect();
         let command = Command::LeaseExpire { term, leases };
         let mut pause = PAUSE_MIN;

@@ -4,7 +4,7 @@
 //! leader's monotonic clock. Invariants: a new leader gives every lease its whole TTL (or what a
 //! checkpoint says is left of it), never what a former leader counted; what the log does to leases
 //! arrives in its order, through `note`, before anyone is answered; a renewal is kept only here, so
-//! whoever renews has confirmed leadership first (`Service::lease_keep_alive`). On a follower it sleeps
+//! whoever renews has confirmed leadership first (`Leases::keep_alive`). On a follower it sleeps
 //! and holds nothing.
 
 mod core;

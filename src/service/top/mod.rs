@@ -5,7 +5,7 @@ mod prefixes;
 pub use prefixes::PrefixSize;
 
 use super::audit::Seen;
-use super::{Parts, Service, timed_out};
+use super::{Activity, Parts};
 use crate::env::give_way;
 use crate::model::key::HIDDEN_PREFIX;
 use crate::model::{Caller, Failure, KeyRange, ListOp, Why};
@@ -46,54 +46,54 @@ struct State {
     due: Duration,
 }
 
-impl Service {
-    /// Looks for so long at what this member is asked for.
+impl Activity<'_> {
+    /// Observes this member's requests for the time `lasts`.
     ///
     /// # Errors
-    /// `Overloaded`: as many look as may.
-    pub async fn top(&self, lasts: Duration, with_prefixes: bool) -> Result<Top, Failure> {
-        let look = self.audit().look().ok_or_else(|| Failure::not_proposed(Why::Overloaded))?;
+    /// `Overloaded` if too many observers are running.
+    pub async fn observe(self, lasts: Duration, with_prefixes: bool) -> Result<Top, Failure> {
+        let look = self.core.parts().audit.look().ok_or_else(|| Failure::not_proposed(Why::Overloaded))?;
         if with_prefixes {
-            self.sum_prefixes();
+            self.refresh_sums();
         }
-        let Parts { clock, hubs, .. } = &self.inner.parts;
+        let Parts { clock, hubs, .. } = self.core.parts();
         let (began, published) = (clock.monotonic(), hubs.revisions());
-        if self.stopping().run_until_cancelled(tokio::time::sleep(lasts)).await.is_none() {
-            return Err(timed_out(Why::ShuttingDown));
+        if self.core.stopping().run_until_cancelled(tokio::time::sleep(lasts)).await.is_none() {
+            return Err(Failure::not_proposed(Why::ShuttingDown));
         }
         let took = clock.monotonic().saturating_sub(began);
-        let prefixes = if with_prefixes { self.inner.sums.0.lock().known.clone() } else { None };
-        let view = self.newest();
+        let prefixes = if with_prefixes { self.state.0.lock().known.clone() } else { None };
+        let view = self.core.view();
         let slow = hubs.slow(&published, WATCHES).into_iter();
         let watches = slow.map(|(namespace, slow)| (view.name_of_namespace(namespace), slow)).collect();
         Ok(Top { took, seen: look.finish(), watches, prefixes })
     }
 
-    /// In the background, unless that was done a moment ago.
-    fn sum_prefixes(&self) {
-        let parts = &self.inner.parts;
+    /// Sums up the prefixes in the background, unless that was done a moment ago.
+    fn refresh_sums(self) {
+        let parts = self.core.parts();
         {
-            let mut state = self.inner.sums.0.lock();
+            let mut state = self.state.0.lock();
             if state.is_under_way || parts.clock.monotonic() < state.due {
                 return;
             }
             state.is_under_way = true;
         }
-        let (service, tasks) = (self.clone(), parts.tasks.clone());
+        let (service, tasks) = (self.service.clone(), parts.tasks.clone());
         parts.tasks.spawn("sums of prefixes", async move {
-            let began = service.inner.parts.clock.monotonic();
+            let began = service.core.parts().clock.monotonic();
             let summing = service.clone();
-            let summed = tasks.background("sums", move || summing.sums()).await.flatten();
-            let now = service.inner.parts.clock.monotonic();
-            let mut state = service.inner.sums.0.lock();
+            let summed = tasks.background("sums", move || summing.activity().sum_prefixes()).await.flatten();
+            let now = service.core.parts().clock.monotonic();
+            let mut state = service.activity().state.0.lock();
             state.is_under_way = false;
             state.due = now + (now.saturating_sub(began) * PAUSE_PARTS).max(PAUSE_MIN);
             state.known = summed.map(Arc::new).or(state.known.take());
         });
     }
 
-    /// Goes through all keys of the default namespace, a page of them in each state. `None`: it was broken off.
-    fn sums(&self) -> Option<Vec<PrefixSize>> {
+    /// Scans all keys of the namespace, with a new view for each page. `None` if the scan was interrupted.
+    fn sum_prefixes(self) -> Option<Vec<PrefixSize>> {
         let mut summing = Summing::default();
         // What is hidden from a range over all keys lies in the middle of them, and is summed up by itself.
         for range in [KeyRange::all(), KeyRange::prefix(HIDDEN_PREFIX)] {
@@ -101,12 +101,12 @@ impl Service {
             loop {
                 let page = ListOp::newest(range.clone(), PAGE);
                 let op = ListOp { resume, bytes_max: usize::MAX, keys_only: true, ..page };
-                let page = self.newest().list(&Caller::System, &op).ok()?;
+                let page = self.core.view().list(&Caller::System, &op).ok()?;
                 for entry in &page.items {
                     let bytes = u64::try_from(entry.key.len()).unwrap_or(0).saturating_add(entry.value_size);
                     summing.add(&entry.key, bytes);
                 }
-                if self.stopping().is_cancelled() {
+                if self.core.stopping().is_cancelled() {
                     return None;
                 }
                 resume = page.next;

@@ -2,19 +2,14 @@
 //!
 //! Invariant: a member keeps nothing between the steps, so any member can take the next one. It must not know HTTP.
 
+pub(crate) use super::provider::Relay;
+
 use super::Provider;
-use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
 
 const SCOPES: [&str; 4] = ["openid", "profile", "email", "groups"];
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
-
-/// Calls the provider.
-pub(crate) trait Relay: std::fmt::Debug + Send + Sync {
-    fn fetch_description(&self) -> BoxFuture<'_, Result<Value, String>>;
-    fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>>;
-}
 
 #[derive(Deserialize)]
 pub(crate) struct Challenge {

@@ -3,10 +3,10 @@
 //! Invariants: its keys are the ones that were looked up last; a provider that does not answer takes nobody's away. A
 //! token by a key that is not known has them looked up, and waits for that.
 
-use super::device::Relay;
 use super::{Bearer, Rules, crypto, end_ms, unacceptable};
 use crate::model::reserved::SEPARATOR;
 use crate::model::{AuthRefusal, Caller, limits};
+use futures_util::future::BoxFuture;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
@@ -18,6 +18,12 @@ use tokio::sync::{Notify, watch};
 
 /// For a look at the provider's keys while a request waits.
 const LOOK: Duration = Duration::from_secs(4);
+
+/// Calls the provider.
+pub(crate) trait Relay: std::fmt::Debug + Send + Sync {
+    fn fetch_description(&self) -> BoxFuture<'_, Result<Value, String>>;
+    fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>>;
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {

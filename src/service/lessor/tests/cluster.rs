@@ -20,10 +20,10 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
     let members = Members::start().await;
     let first = &members.services[&1];
     for (id, key) in [(7, "silent"), (8, "kept")] {
-        first.lease_grant(&context(LONG), grant(id, TTL), None).await.unwrap();
+        first.lease().grant(&context(LONG), grant(id, TTL), None).await.unwrap();
         members.put(1, key, LeaseChoice::Attach(id)).await;
     }
-    first.lease_keep_alive(&context(LONG), 8).await.unwrap();
+    first.lease().keep_alive(&context(LONG), 8).await.unwrap();
     for id in 2..=3 {
         eventually("followers apply", || members.has(id, "kept")).await;
     }
@@ -31,16 +31,16 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
     let cut = Instant::now();
     members.cluster.net.cut.lock().insert(1);
     // The old leader does not know yet; what it cannot confirm it must not answer.
-    let stale = first.lease_keep_alive(&context(Duration::from_secs(1)), 7).await;
+    let stale = first.lease().keep_alive(&context(Duration::from_secs(1)), 7).await;
     assert!(stale.is_err(), "{stale:?}");
     let leader = members.cluster.leader_among(&[2, 3]).await;
     let second = &members.services[&leader];
-    second.lease_keep_alive(&context(LONG), 8).await.unwrap();
+    second.lease().keep_alive(&context(LONG), 8).await.unwrap();
     let mut kept = Instant::now();
     while members.has(leader, "silent") {
         assert!(cut.elapsed() < LONG, "the lease never ended");
         let sent = Instant::now();
-        second.lease_keep_alive(&context(LONG), 8).await.unwrap();
+        second.lease().keep_alive(&context(LONG), 8).await.unwrap();
         kept = sent;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -64,7 +64,7 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
 async fn what_a_former_leader_proposes_ends_nothing() {
     let members = Members::start().await;
     let first = &members.services[&1];
-    first.lease_grant(&context(LONG), grant(7, LONG), None).await.unwrap();
+    first.lease().grant(&context(LONG), grant(7, LONG), None).await.unwrap();
     members.put(1, "key", LeaseChoice::Attach(7)).await;
     let consensus = &members.cluster.nodes[&1].consensus;
     let term = consensus.state().term;

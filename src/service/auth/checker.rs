@@ -1,0 +1,81 @@
+//! Checks and hashes the passwords of a namespace's users, under the member's password policy.
+
+use super::password::{Attempt, Password, Passwords};
+use super::policy::PasswordPolicy;
+use super::{AUTHENTICATE, refused};
+use crate::machine::Credentials;
+use crate::model::{AuthRefusal, Caller, Failure, PasswordHash, Rejection};
+use crate::service::{Context, Parts, PasswordChecker};
+use std::net::IpAddr;
+use std::sync::OnceLock;
+
+#[derive(Debug)]
+pub(in crate::service) struct PasswordState {
+    passwords: Passwords,
+    policy: OnceLock<PasswordPolicy>,
+}
+
+impl PasswordState {
+    pub(in crate::service) fn new(parts: &Parts) -> Self {
+        let passwords = Passwords::new(parts.tasks.clone(), parts.clock.clone(), parts.entropy.clone());
+        Self { passwords, policy: OnceLock::new() }
+    }
+}
+
+impl PasswordChecker<'_> {
+    /// Call this once, before any request.
+    pub(crate) fn set_policy(self, policy: PasswordPolicy) {
+        self.state.policy.get_or_init(|| policy);
+    }
+
+    pub(super) async fn pace_attempt<T>(
+        self,
+        user: &str,
+        from: Option<IpAddr>,
+        attempt: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        match self.state.policy.get() {
+            Some(policy) => policy.pace_attempt(user, from, attempt).await,
+            None => attempt.await,
+        }
+    }
+
+    /// Checks a password, and once more after a barrier in case this member lags behind.
+    pub(super) async fn identify(self, attempt: Attempt<'_>) -> Result<Caller, Failure> {
+        let caller = |since| self.core.view().caller(attempt.user.to_owned(), since);
+        let here = self.core.view().credentials(attempt.user);
+        if let Some(since) = self.verify(here.as_ref(), attempt).await? {
+            return Ok(caller(since));
+        }
+        self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+        let now = self.core.view().credentials(attempt.user);
+        if now != here
+            && let Some(since) = self.verify(now.as_ref(), attempt).await?
+        {
+            return Ok(caller(since));
+        }
+        refused(AuthRefusal::Failed)
+    }
+
+    /// If the password is right, returns the auth revision at which it was set. It takes as long for an unknown user.
+    pub(super) async fn verify(
+        self,
+        stored: Option<&Credentials>,
+        attempt: Attempt<'_>,
+    ) -> Result<Option<i64>, Failure> {
+        let password = stored.and_then(|credentials| credentials.password.as_ref());
+        let right = self.state.passwords.is_right(attempt, password).await?;
+        Ok(stored.filter(|_| right).map(|credentials| credentials.since))
+    }
+
+    pub(super) async fn hash_new(self, password: Password) -> Result<PasswordHash, Failure> {
+        if password.text().is_empty() {
+            let problem = "it is empty: check that the variable or file that should hold it is set".to_owned();
+            return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
+        }
+        if let Some(policy) = self.state.policy.get() {
+            policy.check_length(&password)?;
+        }
+        self.state.passwords.hash(password).await
+    }
+}

@@ -1,0 +1,332 @@
+//! What every topic builds on: the member's parts, one namespace, and the ways to read and to propose.
+//!
+//! Invariant: a core reads, writes and watches only its own namespace. It must not know any topic.
+
+use super::audit::Audit;
+use super::lessor::Lessor;
+use super::shares::Share;
+use super::trial::DryRun;
+use super::{Answer, Consistency, Context, Header, ReadOptions, millis};
+use crate::env::{Clock, Entropy, TaskSet};
+use crate::machine::{Reader, View};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Caller, Command, Failure, Idempotency, NamespaceId, Proposal, Rejection, Reply, Revision, Why};
+use crate::net::tls::MemberKey;
+use crate::raft::{Consensus, Progress};
+use crate::storage::mutant::{self, Mutant};
+use crate::storage::snapshot::SnapshotStore;
+use crate::telemetry::Metrics;
+use crate::watch::{Hub, Hubs};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// This member's identity, as it appears in answers.
+#[derive(Debug, Clone)]
+pub struct Member {
+    pub cluster_id: u64,
+    pub id: u64,
+    pub name: Arc<str>,
+}
+
+/// The lower layers that `service` uses.
+#[derive(Debug)]
+pub struct Parts {
+    pub consensus: Consensus,
+    pub snapshots: SnapshotStore,
+    pub hubs: Hubs,
+    pub clock: Arc<dyn Clock>,
+    pub entropy: Arc<dyn Entropy>,
+    pub lessor: Arc<Lessor>,
+    pub tasks: TaskSet,
+    pub metrics: Metrics,
+    /// This member's key. It signs join tokens.
+    pub key: Arc<MemberKey>,
+    pub audit: Audit,
+}
+
+#[derive(Debug)]
+struct Shared {
+    parts: Parts,
+    member: Member,
+    /// When the last read barrier that confirmed the rights began.
+    rights_confirmed: Mutex<Option<Duration>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Namespace {
+    pub(super) id: NamespaceId,
+    pub(super) name: Arc<str>,
+    pub(super) reader: Reader,
+    pub(super) share: Arc<Share>,
+}
+
+/// One member, as one namespace sees it.
+#[derive(Debug)]
+pub(super) struct Core {
+    shared: Arc<Shared>,
+    pub(super) namespace: Namespace,
+}
+
+impl Core {
+    pub(super) fn new(parts: Parts, member: Member, namespace: Namespace) -> Self {
+        Self { shared: Arc::new(Shared { parts, member, rights_confirmed: Mutex::default() }), namespace }
+    }
+
+    pub(super) fn with_namespace(&self, namespace: Namespace) -> Self {
+        Self { shared: Arc::clone(&self.shared), namespace }
+    }
+
+    pub(super) fn parts(&self) -> &Parts {
+        &self.shared.parts
+    }
+
+    pub(super) fn member(&self) -> &Member {
+        &self.shared.member
+    }
+
+    pub(super) fn is_default(&self) -> bool {
+        self.namespace.id == DEFAULT_ID
+    }
+
+    /// The newest state of `default`, which also has the cluster's accounts, feature level and table of namespaces.
+    pub(super) fn cluster_view(&self) -> View {
+        self.parts().consensus.reader().view()
+    }
+
+    /// Answers a read with what `read` finds in the view.
+    pub(super) async fn read<T, E: Into<Failure>>(
+        &self,
+        context: &Context,
+        options: ReadOptions,
+        read: impl FnOnce(&View) -> Result<T, E>,
+    ) -> Result<Answer<T>, Failure> {
+        let (header, view) = self.read_view(context, options).await?;
+        Ok(Answer::new(header, read(&view).map_err(Into::into)?))
+    }
+
+    /// The newest state applied here. Installing a snapshot replaces it, so each request takes a new view.
+    pub(super) fn view(&self) -> View {
+        self.namespace.reader.view()
+    }
+
+    /// The header that an answer would carry now. Does not wait for a barrier.
+    pub(super) fn header(&self) -> Header {
+        self.header_at(self.view().revision())
+    }
+
+    pub(super) fn header_at(&self, revision: Revision) -> Header {
+        let (term, leader) = self.parts().consensus.leadership();
+        let leader_name = if leader == Some(self.member().id) {
+            Some(Arc::clone(&self.member().name))
+        } else {
+            self.parts().consensus.leader_name()
+        };
+        Header {
+            cluster_id: self.member().cluster_id,
+            member_id: self.member().id,
+            member_name: Arc::clone(&self.member().name),
+            leader_name,
+            term,
+            revision,
+            staleness_ms: None,
+        }
+    }
+
+    /// Waits until this member has applied everything that a linearizable read must see.
+    pub(super) async fn barrier(&self, context: &Context) -> Result<(), Failure> {
+        let consensus = &self.parts().consensus;
+        consensus.read_barrier(context.timeout).await?;
+        consensus.back(self.namespace.id, context.timeout).await
+    }
+
+    /// Returns the view to answer a read from, and the header that goes with it.
+    pub(super) async fn read_view(&self, context: &Context, read: ReadOptions) -> Result<(Header, View), Failure> {
+        let staleness_ms = match read.consistency {
+            Consistency::Linearizable => {
+                self.barrier(context).await?;
+                self.ensure_exists()?;
+                None
+            }
+            Consistency::Stale { max_staleness } => self.check_staleness(context, max_staleness).await?,
+        };
+        if let Some(revision) = read.min_revision {
+            self.wait_for_revision(revision, context.timeout).await?;
+        }
+        if read.consistency != Consistency::Linearizable {
+            self.ensure_rights_are_current(context).await?;
+        }
+        let view = self.view();
+        let header = Header { staleness_ms, ..self.header_at(view.revision()) };
+        Ok((header, view))
+    }
+
+    /// Returns how old this member's state may be. If that exceeds `bound`, the leader has to confirm the state.
+    async fn check_staleness(&self, context: &Context, bound: Option<Duration>) -> Result<Option<u64>, Failure> {
+        let state = self.parts().consensus.state();
+        if !state.recovered {
+            // What was read here before a restart may not be applied yet.
+            return Err(Failure::not_proposed(Why::NotReady));
+        }
+        self.ensure_sound()?;
+        let age = state.millis_since_leader_heard;
+        match bound {
+            Some(bound) if age.is_none_or(|age| age > millis(bound)) => match self.barrier(context).await {
+                Ok(()) => Ok(Some(0)),
+                Err(_) => Err(Failure::not_proposed(Why::TooStale)),
+            },
+            _ => Ok(age),
+        }
+    }
+
+    /// Call this before answering without a leader. A member that was paused or cut off cannot know that its copy of
+    /// the rights is current, so the leader must have confirmed it a moment ago.
+    ///
+    /// # Errors
+    /// `TooStale` if authentication is on and no leader confirms the rights.
+    pub(super) async fn ensure_rights_are_current(&self, context: &Context) -> Result<(), Failure> {
+        if context.caller == Caller::System || !self.view().auth().0 {
+            return Ok(());
+        }
+        let Parts { clock, consensus, .. } = self.parts();
+        let (began, confirmed) = (clock.monotonic(), &self.shared.rights_confirmed);
+        if confirmed.lock().is_some_and(|at| began.saturating_sub(at) <= consensus.election_max()) {
+            return Ok(());
+        }
+        self.barrier(context).await.map_err(|_| Failure::not_proposed(Why::TooStale))?;
+        let mut confirmed = confirmed.lock();
+        *confirmed = (*confirmed).max(Some(began));
+        Ok(())
+    }
+
+    /// Refuses even stale reads if the state is known to be wrong.
+    pub(super) fn ensure_sound(&self) -> Result<(), Failure> {
+        self.ensure_exists()?;
+        match self.parts().consensus.standing().may_serve() {
+            true => Ok(()),
+            false => Err(Failure::not_proposed(Why::Diverged)),
+        }
+    }
+
+    /// Fails if the namespace has been deleted since this handle was made.
+    fn ensure_exists(&self) -> Result<(), Failure> {
+        // `default` cannot be deleted.
+        if self.is_default() || self.parts().consensus.readers().of(self.namespace.id).is_some() {
+            return Ok(());
+        }
+        Err(Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
+    }
+
+    pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
+        let mut applied = self.parts().consensus.applied();
+        // The progress of apply carries the revision of `default`.
+        let is_reached =
+            |applied: &Progress| revision <= if self.is_default() { applied.revision } else { self.view().revision() };
+        if is_reached(&applied.borrow_and_update()) {
+            return Ok(());
+        }
+        let reached = applied.wait_for(is_reached);
+        tokio::select! {
+            waited = tokio::time::timeout(within, reached) => match waited {
+                Ok(Ok(_)) => Ok(()),
+                Ok(Err(_)) => Err(Failure::not_proposed(Why::ShuttingDown)),
+                Err(_) => Err(Failure::not_proposed(Why::RevisionNotReached)),
+            },
+            () = self.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
+        }
+    }
+
+    pub(super) async fn propose(
+        &self,
+        context: &Context,
+        command: Command,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        let command = match context.fences.is_empty() {
+            true => command,
+            false => Command::Fenced { fences: context.fences.clone(), command: Box::new(command) },
+        };
+        // A dry run uses the namespace's own state. Everything else goes into the log that all namespaces share.
+        let command = if context.dry_run.is_some() { command } else { command.within(self.namespace.id) };
+        crate::machine::validate(&command)?;
+        let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
+        let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
+        if let Some(dry_run) = &context.dry_run {
+            return self.dry_run(context, &proposal, dry_run).await;
+        }
+        context.may_propose(&proposal.command)?;
+        let outcome = self.parts().consensus.propose(&proposal, context.timeout).await;
+        let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
+        if let Some(trail) = &context.trail {
+            let reply = outcome.as_ref().ok().and_then(|outcome| outcome.result.as_ref().ok());
+            trail.proposed(&proposal.command, reply, reply.map(revision));
+        }
+        let outcome = outcome?;
+        let reply = outcome.result?;
+        let revision = revision(&reply);
+        Ok(Answer { header: self.header_at(revision), body: reply, replayed: outcome.replayed })
+    }
+
+    async fn dry_run(
+        &self,
+        context: &Context,
+        proposal: &Proposal,
+        dry_run: &DryRun,
+    ) -> Result<Answer<Reply>, Failure> {
+        if let Some(trail) = &context.trail {
+            trail.tried();
+        }
+        self.barrier(context).await?;
+        let view = self.view();
+        let trial = view.try_out(proposal, self.parts().clock.wall_ms())?;
+        dry_run.note(&trial);
+        let reply = trial.outcome.result?;
+        Ok(Answer { header: self.header_at(view.revision()), body: reply, replayed: trial.outcome.replayed })
+    }
+
+    pub(super) fn hub(&self) -> Result<Hub, Failure> {
+        let Parts { hubs, consensus, .. } = self.parts();
+        if self.is_default() {
+            return Ok(hubs.root().clone());
+        }
+        let hub = hubs.of(self.namespace.id, consensus.readers());
+        hub.map_err(|_| Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
+    }
+
+    /// Whether other namespaces compete with this one for the member's budgets.
+    pub(super) fn has_neighbours(&self) -> bool {
+        self.parts().consensus.readers().are_several()
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.parts().consensus.state().is_leader
+    }
+
+    /// Cancelled when shutdown begins.
+    pub(super) fn stopping(&self) -> &CancellationToken {
+        self.parts().tasks.stopping()
+    }
+}
+
+fn reply_revision(reply: &Reply) -> Option<Revision> {
+    match reply {
+        Reply::Txn(txn) => Some(txn.revision),
+        Reply::Compact { revision, .. }
+        | Reply::LeaseGranted { revision, .. }
+        | Reply::LeaseRevoked { revision, .. }
+        | Reply::LeasesExpired { revision, .. }
+        | Reply::LeaseRenewed { revision, .. }
+        | Reply::Ttl { revision, .. }
+        | Reply::Restored { revision }
+        | Reply::Auth { revision, .. }
+        | Reply::Reverted { revision, .. }
+        | Reply::Outcome { revision, .. } => Some(*revision),
+        Reply::FeatureLevel { .. }
+        | Reply::Namespace { .. }
+        | Reply::Limits
+        | Reply::Quota { .. }
+        | Reply::ValueLimit { .. }
+        | Reply::LeasesCheckpointed { .. } => None,
+    }
+}

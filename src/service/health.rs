@@ -1,0 +1,224 @@
+//! A member's status, alarms and readiness checks.
+//!
+//! It only collects what others have found. It must not measure or repair anything.
+
+use super::certificates::CERTIFICATE;
+use super::{Certificates, Check, Context, Health, Status, certificates, millis};
+use crate::raft::Standing;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The member serves, but its log grows because it cannot write a snapshot.
+pub const SNAPSHOT_FAILED: &str = "snapshot-failed";
+/// The disk with the member's log does not answer.
+pub const SLOW_DISK: &str = "slow-disk";
+/// The cluster's backups have fallen behind.
+pub const BACKUP: &str = "backup-behind";
+/// A namespace was found damaged and is read-only.
+pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
+/// The cluster has found a second one that was made from the same restore.
+pub(crate) const SPLIT_RESTORE: &str = "split-restore";
+/// The member's disk is nearly full, but enough others have room.
+pub(crate) const DISK_LOW: &str = "disk-low";
+/// This store runs where another cluster expects one of its members.
+pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
+
+#[derive(Debug, Default)]
+pub(super) struct HealthState {
+    started: Duration,
+    /// Another cluster expects one of its members at this address.
+    is_misplaced: AtomicBool,
+    is_split: AtomicBool,
+    /// Why this member no longer serves data.
+    out_of_service: OnceLock<String>,
+    backup_trouble: Mutex<Option<String>>,
+    missing: Mutex<Vec<String>>,
+    /// By port.
+    certificates: Mutex<BTreeMap<&'static str, Certificates>>,
+}
+
+impl HealthState {
+    pub(super) fn new(started: Duration) -> Self {
+        Self { started, ..Self::default() }
+    }
+}
+
+impl<'a> Health<'a> {
+    /// Reports this member's state. Does not wait for a barrier.
+    #[must_use]
+    pub fn status(self) -> Status {
+        let parts = self.core.parts();
+        let (state, view) = (parts.consensus.state(), self.core.view());
+        let stats = view.stats();
+        Status {
+            name: Arc::clone(&self.core.member().name),
+            id: self.core.member().id,
+            cluster_id: self.core.member().cluster_id,
+            leader: state.leader.and(self.core.header().leader_name),
+            is_leader: state.is_followed(),
+            learner: state.is_learner,
+            term: state.term,
+            raft_index: state.last_log.unwrap_or_default(),
+            applied_index: state.applied.unwrap_or_default(),
+            revision: view.revision(),
+            compacted_revision: view.compacted_revision(),
+            disk_space: self.service.disk().space(),
+            db_bytes: self.service.disk().used_bytes(),
+            db_bytes_in_use: stats.used_bytes,
+            quota_bytes: stats.quota_bytes,
+            feature_level: view.feature_level(),
+            keys: stats.keys,
+            leases: stats.leases,
+            watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
+            uptime_ms: millis(parts.clock.monotonic().saturating_sub(self.state.started)),
+            alarms: self.list_alarms(),
+            snapshot_failure: parts.consensus.snapshot_failure(),
+            missing: self.missing_voters(),
+            certificates: self.certificates(),
+        }
+    }
+
+    /// Runs the checks behind `/readyz` and `/health`, in a fixed order.
+    pub async fn check_readiness(self, timeout: Duration) -> Vec<Check> {
+        let state = self.core.parts().consensus.state();
+        let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
+        // A probe does not wait for a restarted member to find its leader.
+        let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
+        let barrier = self.core.barrier(&context).await.map_err(|failure| failure.to_string());
+        let disk = match self.core.parts().consensus.disk_stalled() {
+            Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", millis(stalled))),
+            None => Ok(()),
+        };
+        let running = if self.core.stopping().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
+        let vital = |name, result| Check { name, result, vital: true };
+        let minor = |name, trouble: Option<String>| Check { name, result: trouble.map_or(Ok(()), Err), vital: false };
+        vec![
+            vital("running", running),
+            vital("leader", leader),
+            vital("linearizable-read", barrier),
+            vital("disk", disk),
+            vital("no-corrupt-alarm", check_standing(self.core.parts().consensus.standing())),
+            // The member still serves, and its log is complete.
+            minor("snapshot", self.core.parts().consensus.snapshot_failure()),
+            minor("certificate", self.find_certificate_trouble()),
+            minor("backup", self.state.backup_trouble.lock().clone()),
+        ]
+    }
+
+    /// Updates the metrics about the store's contents. Call this before each scrape.
+    pub fn update_size_metrics(self) {
+        let (view, metrics) = (self.core.view(), &self.core.parts().metrics);
+        let stats = view.stats();
+        let gauge = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
+        metrics.revision.set(view.revision());
+        metrics.compacted_revision.set(view.compacted_revision());
+        metrics.keys.set(gauge(stats.keys));
+        metrics.logical_bytes.set(gauge(stats.used_bytes));
+    }
+
+    fn list_alarms(self) -> Vec<&'static str> {
+        let mut alarms = Vec::new();
+        if self.state.is_misplaced.load(Ordering::Relaxed) || self.why_out_of_service().is_some() {
+            alarms.push(WRONG_CLUSTER);
+        }
+        if self.state.is_split.load(Ordering::Relaxed) {
+            alarms.push(SPLIT_RESTORE);
+        }
+        if self.core.view().stats().is_full || self.service.disk().ensure_cluster_has_room().is_err() {
+            alarms.push("storage-full");
+        } else if self.service.disk().is_low() {
+            alarms.push(DISK_LOW);
+        }
+        if self.core.parts().consensus.standing() != Standing::Sound {
+            alarms.push("corrupt");
+        }
+        if self.core.parts().consensus.disk_stalled().is_some() {
+            alarms.push(SLOW_DISK);
+        }
+        if self.core.parts().consensus.snapshot_failure().is_some() {
+            alarms.push(SNAPSHOT_FAILED);
+        }
+        if self.find_certificate_trouble().is_some() {
+            alarms.push(CERTIFICATE);
+        }
+        if self.state.backup_trouble.lock().is_some() {
+            alarms.push(BACKUP);
+        }
+        let table = self.service.namespace_table();
+        let is_stopped = if self.core.is_default() { table.is_any_stopped() } else { self.core.view().is_stopped() };
+        if is_stopped {
+            alarms.push(NAMESPACE_STOPPED);
+        }
+        alarms
+    }
+
+    /// Call this while there is no quorum, and with an empty list when it is back.
+    pub fn set_missing_voters(self, names: Vec<String>) {
+        *self.state.missing.lock() = names;
+    }
+
+    /// The voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known yet.
+    #[must_use]
+    pub fn missing_voters(self) -> Vec<String> {
+        self.state.missing.lock().clone()
+    }
+
+    pub(crate) fn set_wrong_cluster_alarm(self, is_on: bool) {
+        self.state.is_misplaced.store(is_on, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_split_alarm(self, is_split: bool) {
+        self.state.is_split.store(is_split, Ordering::Relaxed);
+    }
+
+    /// Makes the APIs refuse all requests for data until this process ends.
+    pub(crate) fn take_out_of_service(self, why: String) {
+        self.state.out_of_service.get_or_init(|| why);
+    }
+
+    pub(crate) fn why_out_of_service(self) -> Option<&'a str> {
+        self.state.out_of_service.get().map(String::as_str)
+    }
+
+    /// Records what is wrong with the backups. `None` clears the alarm.
+    pub fn set_backup_trouble(self, trouble: Option<String>) {
+        let mut known = self.state.backup_trouble.lock();
+        if known.is_some() && trouble.is_none() {
+            tracing::info!("the backup is up to date again");
+        }
+        *known = trouble;
+    }
+
+    /// Records the certificates that a port has loaded.
+    pub fn set_certificates(self, port: &'static str, certificates: Certificates) {
+        self.state.certificates.lock().insert(port, certificates);
+    }
+
+    /// The certificates of all ports.
+    #[must_use]
+    pub fn certificates(self) -> Certificates {
+        let ports = self.state.certificates.lock();
+        let ends = ports.values().rev().flat_map(|port| port.ends.iter().cloned()).collect();
+        Certificates { ends, failure: ports.values().find_map(|port| port.failure.clone()) }
+    }
+
+    /// Describes a certificate that needs an operator's attention.
+    fn find_certificate_trouble(self) -> Option<String> {
+        let now = i64::try_from(self.core.parts().clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
+        let certificates = self.certificates();
+        certificates.failure.or_else(|| certificates::trouble(&certificates.ends, now))
+    }
+}
+
+fn check_standing(standing: Standing) -> Result<(), String> {
+    let why = match standing {
+        Standing::Sound => return Ok(()),
+        Standing::Undecided => "members have different states, and none has a majority: writes are refused",
+        Standing::Outvoted => "this member's state is not the majority's: it is being rebuilt from a peer's",
+        Standing::Rebuilt => "this member's state was rebuilt and is not confirmed yet",
+    };
+    Err(why.to_owned())
+}

@@ -1,0 +1,245 @@
+//! Keys and transactions. A read waits for a barrier unless it may be stale, and then uses one immutable view.
+
+use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
+use crate::machine;
+use crate::model::{
+    Command, Failure, HistoryOp, HistoryPage, Idempotency, KeyRange, ListOp, ListPage, Op, RangeOp, RangeReply,
+    Rejection, Reply, Revision, Txn, Why,
+};
+
+impl Kv<'_> {
+    /// Runs a transaction. One that writes nothing is answered like a read.
+    pub async fn txn(
+        self,
+        context: &Context,
+        txn: Txn,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        if grows(&txn) {
+            self.service.disk().ensure_cluster_has_room()?;
+        }
+        // Only apply can handle idempotency keys, fences and dry runs.
+        let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
+        let command = Command::Txn(txn);
+        if may_be_read && let Some(answer) = self.read_txn(context, &command).await? {
+            return Ok(answer);
+        }
+        self.core.propose(context, command, idempotency).await
+    }
+
+    /// Runs one operation as a transaction without conditions.
+    pub async fn run_op(
+        self,
+        context: &Context,
+        op: Op,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Answer<Reply>, Failure> {
+        self.txn(context, Txn { success: vec![op], ..Txn::default() }, idempotency).await
+    }
+
+    /// Reads a range as etcd does, at the newest or an earlier revision.
+    pub async fn range(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        range: RangeOp,
+    ) -> Result<Answer<RangeReply>, Failure> {
+        context.reads(&range.range);
+        self.core.read(context, read, |view| view.range(&context.caller, &range)).await
+    }
+
+    /// Reads one page of a listing.
+    pub async fn list(self, context: &Context, read: ReadOptions, list: ListOp) -> Result<Answer<ListPage>, Failure> {
+        context.reads(&list.range);
+        self.core.read(context, read, |view| view.list(&context.caller, &list)).await
+    }
+
+    /// Lists a key's versions, newest first, including deletions. `None` if the retained history has none.
+    pub async fn list_versions(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        request: HistoryOp,
+    ) -> Result<Answer<Option<HistoryPage>>, Failure> {
+        context.reads(&KeyRange::key(request.key.clone()));
+        self.core.read(context, read, |view| view.history(&context.caller, &request)).await
+    }
+
+    /// Waits while the key's mod revision is `wait.known` (`None`: while it does not exist), at most `wait.wait`.
+    /// Returns the key's state then: changed, unchanged or missing.
+    pub async fn wait_for_change(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        wait: WaitOp,
+    ) -> Result<Answer<RangeReply>, Failure> {
+        // Registered before the first look, so that no change falls between.
+        let mut changes = self.core.hub()?.wait_key(wait.key.clone())?;
+        let range = RangeOp::newest(KeyRange::key(wait.key));
+        context.reads(&range.range);
+        let (mut header, mut view) = self.core.read_view(context, read).await?;
+        let over = tokio::time::sleep(wait.wait);
+        tokio::pin!(over);
+        loop {
+            let body = view.range(&context.caller, &range)?;
+            let unchanged = body.kvs.first().map(|kv| kv.mod_revision) == wait.known;
+            if !unchanged || over.is_elapsed() {
+                return Ok(Answer::new(header, body));
+            }
+            drop(view);
+            self.core.ensure_sound()?;
+            tokio::select! {
+                running = changes.changed() => if !running {
+                    return Err(Failure::not_proposed(Why::ShuttingDown));
+                },
+                () = &mut over => {}
+            }
+            view = self.core.view();
+            header = self.core.header_at(view.revision());
+        }
+    }
+
+    /// Returns the logical hash of this member's newest applied state.
+    pub async fn hash_state(self, context: &Context, revision: Option<Revision>) -> Result<Answer<HashReply>, Failure> {
+        let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: revision };
+        // The hash reveals no key and is needed when members are out of step, so it must work without a leader.
+        let (header, view) = self.core.read_view(&Context::system(context.timeout), read).await?;
+        let current = view.revision();
+        if let Some(requested) = revision.filter(|requested| *requested != current) {
+            let compacted = view.compacted_revision();
+            if requested < compacted {
+                return Err(Rejection::Compacted { requested, compacted, current }.into());
+            }
+            let problem = format!("the hash is kept of the newest state only, which is at revision {current}");
+            return Err(Rejection::Invalid { field: "revision".to_owned(), problem }.into());
+        }
+        let body = HashReply {
+            hash: format!("{:032x}", view.state_hash()),
+            revision: current,
+            compacted_revision: view.compacted_revision(),
+            applied_index: view.applied().map_or(0, |position| position.index),
+        };
+        Ok(Answer::new(header, body))
+    }
+
+    /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.
+    async fn read_txn(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
+        let Command::Txn(txn) = command else { return Ok(None) };
+        if !self.core.view().only_reads(&context.caller, txn) {
+            return Ok(None);
+        }
+        machine::validate(command)?;
+        context.may_propose(command)?;
+        let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
+        let Some(reply) = view.read_txn(&context.caller, txn)? else { return Ok(None) };
+        let reply = Reply::Txn(reply);
+        if let Some(trail) = &context.trail {
+            trail.proposed(command, Some(&reply), Some(header.revision));
+        }
+        Ok(Some(Answer::new(header, reply)))
+    }
+}
+
+/// Whether the transaction could make the store larger. Such a one is refused while the disk is nearly full.
+fn grows(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
+        Op::Txn(inner) => grows(inner),
+        Op::Delete { .. } | Op::Range(_) => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice, OpReply, TxnReply};
+    use crate::raft::tests::{LONG, eventually};
+    use crate::service::Service;
+    use crate::service::tests::{Members, context};
+    use std::time::Duration;
+
+    const STALE: ReadOptions =
+        ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
+
+    async fn secure(service: &Service) {
+        let system = Context::system(LONG);
+        service.accounts().add(&system, "root".to_owned(), None).await.unwrap();
+        service.rbac().add(&system, "root".to_owned()).await.unwrap();
+        service.accounts().grant_role(&system, "root".to_owned(), "root".to_owned()).await.unwrap();
+        service.accounts().enable_auth(&system).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_member_without_a_leader_decides_by_rights_for_a_moment_only() {
+        let members = Members::start().await;
+        let (first, third) = (&members.services[&1], &members.services[&3]);
+        let cut_off = |cut: bool| {
+            let mut away = members.cluster.net.cut.lock();
+            if cut { away.extend([3]) } else { away.clear() }
+        };
+        let short = context(Duration::from_millis(50));
+        cut_off(true);
+        assert!(third.core.read_view(&short, STALE).await.is_ok(), "without authentication, anything goes");
+        cut_off(false);
+        secure(first).await;
+        eventually("authentication is on there", || third.auth().is_enabled()).await;
+        assert!(third.core.read_view(&context(LONG), STALE).await.is_ok());
+        cut_off(true);
+        let refused = async {
+            loop {
+                match third.core.read_view(&short, STALE).await {
+                    Ok(_) => tokio::time::sleep(Duration::from_millis(10)).await,
+                    Err(failure) => return failure,
+                }
+            }
+        };
+        let refused = tokio::time::timeout(LONG, refused).await.unwrap();
+        assert!(matches!(refused, Failure::Unavailable { why: Why::TooStale, .. }), "{refused}");
+        assert!(third.kv().hash_state(&short, None).await.is_ok(), "what tells of no key takes none");
+        cut_off(false);
+        assert!(third.core.read_view(&context(LONG), STALE).await.is_ok());
+        members.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_transaction_that_writes_nothing_takes_no_place_in_the_log() {
+        let members = Members::start().await;
+        members.put(1, "k", LeaseChoice::Detach).await;
+        eventually("all have it", || (1..=3).all(|id| members.has(id, "k"))).await;
+        let log = || members.cluster.nodes[&1].consensus.state().last_log;
+        let key = KeyRange::key("k");
+        let is_new = Compare { range: key.clone(), op: CompareOp::Equal, target: CompareTarget::Version(0) };
+        let (late, look) = (Op::Delete { range: key.clone(), prev_kv: false }, Op::Range(RangeOp::newest(key)));
+        let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look] };
+        let before = log();
+        for id in 1..=3 {
+            let answer = members.services[&id].kv().txn(&context(LONG), txn.clone(), None).await.unwrap();
+            let Reply::Txn(TxnReply { succeeded: false, results, .. }) = answer.body else { panic!("{answer:?}") };
+            assert!(matches!(&results[..], [OpReply::Range(found)] if found.kvs.len() == 1), "{results:?}");
+        }
+        assert_eq!(log(), before);
+        let remembered = Idempotency { key: "a".into(), fingerprint: [0; 16] };
+        assert!(members.services[&1].kv().txn(&context(LONG), txn, Some(remembered)).await.is_ok());
+        assert!(log() > before, "what is remembered is in the log");
+        members.stop().await;
+    }
+
+    #[test]
+    fn deletes_and_reads_do_not_grow_the_store_but_a_nested_put_does() {
+        let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
+        let read = Op::Range(RangeOp::newest(KeyRange::all()));
+        let mut txn = Txn { success: vec![delete, read], ..Txn::default() };
+        assert!(!grows(&txn));
+        let put = Op::Add {
+            key: "a".into(),
+            by: 1,
+            initial: 0,
+            min: None,
+            max: None,
+            clamp: false,
+            lease: LeaseChoice::Detach,
+        };
+        txn.failure.push(Op::Txn(Box::new(Txn { failure: vec![put], ..Txn::default() })));
+        assert!(grows(&txn));
+    }
+}

@@ -1,0 +1,60 @@
+//! The questions that members ask each other. The order of variants and fields is part of the peer protocol.
+
+use super::core::Core;
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// What a member reports about disk space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Room {
+    Enough,
+    /// The reporting member's disk is low, but the cluster can do without it.
+    LowHere,
+    TooFewVoters,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Question {
+    /// The answer is the TTL and the revision at which it was read.
+    KeepAlive { caller: Caller, id: LeaseId },
+    /// The answer is the remaining time of each lease, as a `Vec<Option<u64>>`.
+    Left(Vec<LeaseId>),
+    /// Replaces the state with this staged backup. The answer is the new revision.
+    Restore([u8; 32]),
+    /// The answer is a `Renewed`.
+    KeepAlives(Vec<(Caller, LeaseId)>),
+    /// Asks any member who watches these keys. The answer is a `Vec<Watched>`.
+    Watched(Vec<Bytes>),
+    /// A question about a namespace other than `default`.
+    In { namespace: NamespaceId, question: Box<Question> },
+    /// As `Restore`, but the backup's leases are kept.
+    RestoreWithLeases([u8; 32]),
+    /// Tells every member what a member whose disk is or was low has found.
+    Room { member: u64, room: Room },
+    /// Asks any member for its id and its ports for namespaces.
+    NamespacePorts,
+}
+
+impl Question {
+    pub(super) fn within(self, namespace: NamespaceId) -> Self {
+        if namespace == DEFAULT_ID { self } else { Self::In { namespace, question: Box::new(self) } }
+    }
+
+    pub(super) async fn ask_leader<T: DeserializeOwned>(self, core: &Core, timeout: Duration) -> Result<T, Failure> {
+        let question = codec::encode(&self.within(core.namespace.id))?;
+        let answer = core.parts().consensus.ask_leader(question.into(), timeout).await?;
+        Ok(codec::decode("answer of the leader", &answer)?)
+    }
+}
+
+/// The leader's answer to a batch of renewals.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Renewed {
+    /// In the order of the batch. A lease with `None` has to be renewed by a question of its own.
+    pub(super) ttls_ms: Vec<Option<u64>>,
+    pub(super) revision: Revision,
+}
