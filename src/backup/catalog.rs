@@ -7,7 +7,6 @@
 
 use super::error::BackupError;
 use super::place::{MARKER_SUFFIX, Place};
-use super::seal::Seal;
 use crate::model::Revision;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,6 +20,7 @@ const MERGED_BYTES: u64 = 16 << 20;
 const SMALL_BYTES: u64 = 2 << 20;
 /// Of the group of members: there is one in a cluster.
 const GROUP: &str = "0";
+pub(super) const SEALED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,6 +76,24 @@ fn numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
     whole.then(|| read.map(Option::unwrap_or_default))
 }
 
+/// The ids of the clusters that have a folder in `place`.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
+    let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| cluster(*id) == name);
+    Ok(place.top().await?.into_iter().filter_map(parse).collect())
+}
+
+/// Adds the suffix that the name of an encrypted object has.
+pub(super) fn stored_name(bare: String, is_sealed: bool) -> String {
+    if is_sealed { bare + SEALED_SUFFIX } else { bare }
+}
+
+fn bare_name(stored: &str) -> &str {
+    stored.strip_suffix(SEALED_SUFFIX).unwrap_or(stored)
+}
+
 impl Image {
     /// Without what says that it is sealed.
     pub(super) fn name(&self) -> String {
@@ -95,13 +113,8 @@ impl Image {
 
 impl Segment {
     fn parse(name: &str, bytes: u64) -> Option<Self> {
-        let (bare, is_sealed) = Seal::bare(name);
+        let (bare, is_sealed) = (bare_name(name), name.ends_with(SEALED_SUFFIX));
         numbers(bare, ".log").map(|[first, last, term, at_ms]| Self { first, last, term, at_ms, bytes, is_sealed })
-    }
-
-    /// Its name, bare, and whether it is sealed.
-    pub(super) fn stored(&self) -> (String, bool) {
-        (self.name(), self.is_sealed)
     }
 
     pub(super) fn name(&self) -> String {
@@ -123,7 +136,7 @@ impl Listing {
     }
 
     fn add_image(&mut self, name: &str, bytes: u64) {
-        let (bare, is_sealed) = Seal::bare(name);
+        let (bare, is_sealed) = (bare_name(name), name.ends_with(SEALED_SUFFIX));
         if let Some([index, term, revision, at_ms]) = numbers(bare, ".snap") {
             let revision = Revision::try_from(revision).unwrap_or(Revision::MAX);
             self.catalog.images.push(Image { index, term, revision, at_ms, bytes, is_sealed, is_proved: false });
@@ -262,8 +275,8 @@ impl Catalog {
         runs
     }
 
-    /// Names, bare, of what is not needed any more: for no moment within `keep`, and beside that many newer images.
-    pub(super) fn superfluous(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<(String, bool)> {
+    /// The stored names of objects that are needed neither for a moment within `keep` nor for the newest `count` images.
+    pub(super) fn superfluous(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
         let since_ms = now_ms.saturating_sub(u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
         let proved: Vec<&Image> = self.images.iter().filter(|image| image.is_proved).collect();
         // The newest that is old enough to build any moment that is kept, but no fewer than wanted.
@@ -273,15 +286,14 @@ impl Catalog {
         let oldest = proved[by_age.min(by_count)];
         let images = self.images.iter().filter(|image| *image < oldest);
         let images = images.flat_map(|image| {
-            let proof = image.is_proved.then(|| (image.proof_name(), image.is_sealed));
-            proof.into_iter().chain([(image.name(), image.is_sealed)])
+            let proof = image.is_proved.then(|| image.proof_name());
+            proof.into_iter().chain([image.name()]).map(|name| stored_name(name, image.is_sealed))
         });
         let segments = self.segments.iter().filter(|segment| segment.last <= oldest.index);
         // A key's copy goes only after its image, which may be under retention.
         let first_key = self.images.first().map(Image::key_name);
-        let keys =
-            self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).map(|name| (name.clone(), false));
-        keys.chain(images).chain(segments.map(Segment::stored)).collect()
+        let keys = self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).cloned();
+        keys.chain(images).chain(segments.map(|segment| stored_name(segment.name(), segment.is_sealed))).collect()
     }
 }
 
@@ -380,6 +392,6 @@ mod tests {
         assert_eq!(gone(10_000, 5_001, 1), 0, "the moments before the second are still wanted");
         assert_eq!(gone(10_000, 4_000, 2), 0, "two are to be kept");
         assert_eq!(gone(u64::MAX, 0, 0), 4, "one that is not proved lets none go");
-        assert_eq!(Catalog::default().superfluous(1, Duration::ZERO, 0), []);
+        assert_eq!(Catalog::default().superfluous(1, Duration::ZERO, 0), [""; 0]);
     }
 }

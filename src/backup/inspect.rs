@@ -41,12 +41,12 @@ pub async fn inspect_images(place: &Place, key_file: Option<&Path>, cluster: u64
             Some(end) => match revisions.entry(end.last) {
                 Entry::Occupied(known) => *known.get(),
                 Entry::Vacant(slot) => {
-                    let content = fetch((place, &seal), &group, end).await.inspect_err(warn);
+                    let content = fetch(place, &seal, &group, end).await.inspect_err(warn);
                     *slot.insert(content.ok().and_then(|content| content.revision))
                 }
             },
         };
-        let proof = fetch_proof((place, &seal), &group, image).await.inspect_err(warn).ok().flatten();
+        let proof = fetch_proof(place, &seal, &group, image).await.inspect_err(warn).ok().flatten();
         all.push(Details { proof, covered_revision });
     }
     all

@@ -15,12 +15,12 @@ mod seal;
 mod segment;
 mod shipper;
 
-pub use catalog::{Catalog, Image, Segment};
+pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
 pub use error::BackupError;
 pub use inspect::{Details, inspect_images};
 pub use place::Place;
 pub use proof::{Proof, proof_of};
-pub use rebuild::{Moment, Rebuilt, Wanted, clusters, list_cluster_ids, rebuild};
+pub use rebuild::{Moment, Rebuilt, Wanted, clusters, rebuild};
 pub use seal::Seal;
 pub(crate) use seal::check_key_file;
 pub use shipper::{Retention, Shipper, Told};

@@ -5,6 +5,7 @@
 
 mod aws;
 mod azure;
+mod backend;
 mod credentials;
 mod failure;
 mod google;
@@ -13,30 +14,24 @@ mod transfer;
 
 pub(super) use transfer::{MARKER_SUFFIX, Parts};
 
+use self::backend::{Backend, Client};
 use super::error::BackupError;
 use crate::net::tls;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use object_store::local::LocalFileSystem;
-use object_store::multipart::MultipartStore;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
+use object_store::{Error, ObjectStore, ObjectStoreExt};
 use percent_encoding::percent_decode_str;
 use std::ffi::OsString;
 use std::fmt;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The library repeats a request briefly. After that, the caller decides.
-fn build_retry() -> RetryConfig {
-    RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() }
-}
 
 /// If the text names one, by its path or as a URL.
 fn directory(text: &str) -> Option<PathBuf> {
@@ -44,93 +39,6 @@ fn directory(text: &str) -> Option<PathBuf> {
         return Some(OsString::from_vec(percent_decode_str(path).collect()).into());
     }
     (!text.is_empty() && !text.contains("://")).then(|| text.into())
-}
-
-struct Client {
-    objects: Arc<dyn ObjectStore>,
-    /// `None` for a directory.
-    uploads: Option<Arc<dyn MultipartStore>>,
-}
-
-impl Client {
-    fn for_bucket(store: impl ObjectStore + MultipartStore) -> Self {
-        let store = Arc::new(store);
-        Self { objects: store.clone(), uploads: Some(store) }
-    }
-}
-
-/// One way to write an object without replacing another.
-struct Writer {
-    store: Arc<dyn ObjectStore>,
-    /// Whether the store itself refuses to replace an object. Otherwise we look first.
-    is_conditional: bool,
-}
-
-impl Writer {
-    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
-        if self.is_conditional {
-            return self.store.put_opts(path, bytes.clone().into(), PutMode::Create.into()).await.map(drop);
-        }
-        match self.store.head(path).await {
-            Ok(_) => Err(Error::AlreadyExists { path: path.to_string(), source: "it exists".into() }),
-            Err(Error::NotFound { .. }) => self.store.put(path, bytes.clone().into()).await.map(drop),
-            Err(error) => Err(error),
-        }
-    }
-}
-
-struct Backend {
-    client: Client,
-    /// The same bucket with the other choice about checksums. Some stores require them, and some refuse them.
-    fallback: Option<Client>,
-    uploads_by_fallback: AtomicBool,
-    /// The way in which the first write succeeded.
-    writer: OnceLock<Writer>,
-    host: Option<String>,
-    directory: Option<PathBuf>,
-}
-
-impl Backend {
-    fn new(client: Client, endpoint: &str) -> Self {
-        Self {
-            client,
-            fallback: None,
-            uploads_by_fallback: AtomicBool::new(false),
-            writer: OnceLock::new(),
-            host: http::find_host(endpoint),
-            directory: None,
-        }
-    }
-
-    /// The first write finds out what the store supports.
-    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
-        if let Some(writer) = self.writer.get() {
-            return writer.write(path, bytes).await;
-        }
-        match (self.find_writer(&self.client, path, bytes).await, &self.fallback) {
-            (Err(error), Some(fallback)) if failure::may_be_unsupported(&error) => {
-                self.find_writer(fallback, path, bytes).await?;
-                self.uploads_by_fallback.store(true, Ordering::Relaxed);
-                tracing::info!("the backup changes its use of checksums, because {}", failure::describe(&error));
-                Ok(())
-            }
-            (settled, _) => settled,
-        }
-    }
-
-    async fn find_writer(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
-        let mut writer = Writer { store: client.objects.clone(), is_conditional: true };
-        match writer.write(path, bytes).await {
-            Err(error) if failure::may_be_unsupported(&error) => {
-                writer.is_conditional = false;
-                writer.write(path, bytes).await?;
-                tracing::info!("the backup does without conditional writes: {}", failure::describe(&error));
-            }
-            settled => settled?,
-        }
-        self.writer.get_or_init(|| writer);
-        Ok(())
-    }
 }
 
 /// A cheap handle.

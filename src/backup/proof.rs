@@ -45,15 +45,16 @@ pub async fn proof_of(
 ) -> Result<Option<Proof>, BackupError> {
     let name = catalog::cluster(cluster);
     let seal = Seal::open_for(Some(image), key_file.filter(|_| image.is_sealed), place, &name, false).await?;
-    fetch_proof((place, &seal), &catalog::group(&name), image).await
+    fetch_proof(place, &seal, &catalog::group(&name), image).await
 }
 
 pub(super) async fn fetch_proof(
-    (place, seal): (&Place, &Seal),
+    place: &Place,
+    seal: &Seal,
     group: &str,
     image: &Image,
 ) -> Result<Option<Proof>, BackupError> {
-    let name = Seal::named(format!("{group}/{}", image.proof_name()), image.is_sealed);
+    let name = catalog::stored_name(format!("{group}/{}", image.proof_name()), image.is_sealed);
     let Some(bytes) = place.get(&name).await? else { return Ok(None) };
     let opened = seal.opening(&name, image.is_sealed, &*bytes)?;
     serde_json::from_reader(opened).map(Some).map_err(|why| BackupError::damaged(&name, why))
@@ -61,10 +62,12 @@ pub(super) async fn fetch_proof(
 
 /// Fetches an image into `dir`, opened; gives the file's path.
 pub(super) async fn fetch(
-    (place, seal): (&Place, &Seal),
+    place: &Place,
+    seal: &Seal,
     group: &str,
     image: &Image,
-    (dir, tasks): (&Path, &TaskSet),
+    dir: &Path,
+    tasks: &TaskSet,
 ) -> Result<PathBuf, BackupError> {
     let (fetched, file) = (dir.join("fetched"), dir.join("image.snap"));
     let bare = format!("{group}/{}", image.name());
@@ -72,7 +75,7 @@ pub(super) async fn fetch(
         place.download(&bare, &file).await?;
         return Ok(file);
     }
-    let name = Seal::named(bare, image.is_sealed);
+    let name = catalog::stored_name(bare, image.is_sealed);
     place.download(&name, &fetched).await?;
     let (seal, to) = (seal.clone(), file.clone());
     let opened = tasks.background("backup", move || {

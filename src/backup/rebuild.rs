@@ -1,6 +1,6 @@
 //! The state of any moment: the newest image before it, and the log from there on.
 
-use super::catalog::{self, Catalog, Image, Segment};
+use super::catalog::{self, Catalog, Image, Segment, list_cluster_ids};
 use super::error::BackupError;
 use super::place::Place;
 use super::proof;
@@ -60,15 +60,6 @@ pub struct Moment {
 /// If the store does not answer.
 pub async fn clusters(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
     fetch_catalogs(place, list_cluster_ids(place).await?).await
-}
-
-/// The clusters that have a folder there.
-///
-/// # Errors
-/// If the store does not answer.
-pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
-    let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| catalog::cluster(*id) == name);
-    Ok(place.top().await?.into_iter().filter_map(parse).collect())
 }
 
 async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalog)>, BackupError> {
@@ -131,21 +122,21 @@ async fn try_to_rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<
     if let Some(gap) = describe_gap(&catalog, image).filter(|_| wanted.at_ms.is_none()) {
         place.warn(&gap);
     }
-    let file = proof::fetch((place, &seal), &group, image, (dir, tasks)).await?;
+    let file = proof::fetch(place, &seal, &group, image, dir, tasks).await?;
     let engine = SledEngine::fresh(&dir.join("history"))?;
     let loaded = tasks.blocking(move || proof::load(&file, Arc::new(engine))).await;
     let mut machines = loaded.unwrap_or_else(panicked)?;
     let mut found = Moment { revision: image.revision, at_ms: image.at_ms, entries: 0 };
 
     let chain: Vec<Segment> = catalog.chain(image.index).into_iter().cloned().collect();
-    let mut fetched = fetch_all((place, &seal), &group, &chain);
+    let mut fetched = fetch_all(place, &seal, &group, &chain);
     while let Some(content) = fetched.next().await {
         let (entries, at_ms) = (content?.entries, wanted.at_ms);
         let applied = tasks.blocking(move || apply(machines, entries, at_ms)).await;
-        let (built, count, ended) = applied.unwrap_or_else(panicked)?;
-        machines = built;
-        found.entries += count;
-        if ended {
+        let applied = applied.unwrap_or_else(panicked)?;
+        machines = applied.machines;
+        found.entries += applied.count;
+        if applied.has_reached_time {
             break;
         }
     }
@@ -186,32 +177,28 @@ pub(super) fn describe_gap(catalog: &Catalog, image: &Image) -> Option<String> {
 
 /// Fetches parts of the log, several at once, and yields them in order.
 pub(super) fn fetch_all<'a>(
-    source: (&'a Place, &'a Seal),
+    place: &'a Place,
+    seal: &'a Seal,
     group: &'a str,
     segments: &'a [Segment],
 ) -> impl Stream<Item = Result<Content, BackupError>> + Unpin + Send + 'a {
     let batches = segments.chunks(SEGMENTS_AHEAD * 16).map(move |batch| {
         let largest = batch.iter().map(|segment| segment.bytes).fold(1, u64::max);
         let ahead = usize::try_from(AHEAD_BYTES / largest).unwrap_or(usize::MAX).clamp(1, SEGMENTS_AHEAD);
-        stream::iter(batch).map(move |segment| fetch(source, group, segment)).buffered(ahead)
+        stream::iter(batch).map(move |segment| fetch(place, seal, group, segment)).buffered(ahead)
     });
     stream::iter(batches).flatten().boxed()
 }
 
-pub(super) async fn fetch(
-    (place, seal): (&Place, &Seal),
-    group: &str,
-    segment: &Segment,
-) -> Result<Content, BackupError> {
+pub(super) async fn fetch(place: &Place, seal: &Seal, group: &str, segment: &Segment) -> Result<Content, BackupError> {
     let bare = format!("{group}/{}", segment.name());
-    let name = Seal::named(bare, segment.is_sealed);
+    let name = catalog::stored_name(bare, segment.is_sealed);
     let bytes = place.get(&name).await?.ok_or_else(|| BackupError::Gone(name.clone()))?;
     open_segment(seal, &name, bytes)
 }
 
 pub(super) fn open_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<Content, BackupError> {
-    let (_, is_sealed) = Seal::bare(name);
-    if !is_sealed {
+    if !name.ends_with(catalog::SEALED_SUFFIX) {
         return Content::decode(name, bytes);
     }
     let mut opened = Vec::new();
@@ -219,8 +206,14 @@ pub(super) fn open_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<Cont
     Content::decode(name, Bytes::from(opened))
 }
 
-/// Applies what is not in the state yet and is not later than `at_ms`. True if that was reached.
-fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<(Machines, u64, bool), Fault> {
+struct Applied {
+    machines: Machines,
+    count: u64,
+    has_reached_time: bool,
+}
+
+/// Applies the entries that are not in the state yet, up to log time `at_ms`.
+fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<Applied, Fault> {
     let mut count = 0;
     for WalEntry { index, bytes } in entries {
         if machines.applied().is_some_and(|applied| index <= applied.index) {
@@ -228,7 +221,7 @@ fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> 
         }
         match replay_entry(&mut machines, &bytes, at_ms)? {
             Replayed::Applied => count += 1,
-            Replayed::Later => return Ok((machines, count, true)),
+            Replayed::Later => return Ok(Applied { machines, count, has_reached_time: true }),
             Replayed::Restores => {
                 let why =
                     "a backup was put in the place of the state then: choose a time before that, or some minutes later";
@@ -236,5 +229,5 @@ fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> 
             }
         }
     }
-    Ok((machines, count, false))
+    Ok(Applied { machines, count, has_reached_time: false })
 }

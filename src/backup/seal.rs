@@ -21,7 +21,6 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const SUFFIX: &str = ".age";
 const KEY: &str = "key.age";
 /// Of scrypt, as a power of two: some tenths of a second and 128 MiB. What others have set may take more.
 const WORK: u8 = 17;
@@ -55,7 +54,7 @@ pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), Bac
         Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
         _ => return Ok(()),
     };
-    match tokio::time::timeout(CHECK_TIMEOUT, super::rebuild::list_cluster_ids(place)).await {
+    match tokio::time::timeout(CHECK_TIMEOUT, catalog::list_cluster_ids(place)).await {
         Ok(Ok(clusters)) if clusters.is_empty() => Err(refusal),
         _ => Ok(()),
     }
@@ -157,15 +156,6 @@ impl Seal {
     /// Whether what is written is encrypted.
     pub(super) fn is_on(&self) -> bool {
         !self.identities.is_empty()
-    }
-
-    /// The name of an object as it lies there.
-    pub(super) fn named(bare: String, is_sealed: bool) -> String {
-        if is_sealed { bare + SUFFIX } else { bare }
-    }
-
-    pub(super) fn bare(name: &str) -> (&str, bool) {
-        name.strip_suffix(SUFFIX).map_or((name, false), |name| (name, true))
     }
 
     pub(super) fn close(&self, bytes: Vec<u8>) -> Result<Bytes, BackupError> {

@@ -99,10 +99,16 @@ impl Term {
     }
 }
 
+struct Shipped {
+    /// The last index that needs no sending any more.
+    last: u64,
+    has_more: bool,
+}
+
 impl Shipper {
     /// Until the member stops.
     pub async fn run(self) {
-        let mut leading = self.consensus.leading();
+        let mut leading = self.consensus.leader().watch_term();
         loop {
             let Ok(Some(term)) = leading.wait_for(Option::is_some).await.map(|term| *term) else { return };
             let work = Term { term, ..Term::default() };
@@ -126,7 +132,7 @@ impl Shipper {
     }
 
     fn name_object(&self, bare: &str, is_sealed: bool) -> String {
-        Seal::named(format!("{}/{bare}", self.group()), is_sealed)
+        catalog::stored_name(format!("{}/{bare}", self.group()), is_sealed)
     }
 
     async fn seal<'a>(&self, work: &'a Term) -> Result<&'a Seal, BackupError> {
@@ -196,7 +202,7 @@ impl Shipper {
         work.troubles.lock().behind_since = Some(self.clock.monotonic());
         let mut pause = RETRY_MIN;
         loop {
-            let applied = self.consensus.applied().borrow().applied.map_or(0, |at| at.index);
+            let applied = self.consensus.reads().watch_applied().borrow().applied.map_or(0, |at| at.index);
             let end = catalog::find_end(&self.place, &self.group(), applied).await;
             self.note(&mut work.troubles.lock().log, end.as_ref().err());
             if let Ok(end) = end {
@@ -211,7 +217,7 @@ impl Shipper {
                         .log
                         .set_likely_cause(BackupError::store(self.place.shown(), why), self.clock.monotonic());
                 }
-                return end.map_or_else(|| self.consensus.first_logged(), |end| end.saturating_add(1));
+                return end.map_or_else(|| self.consensus.storage().first_log_index(), |end| end.saturating_add(1));
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(RETRY_MAX);
@@ -220,7 +226,7 @@ impl Shipper {
 
     async fn ship_log(&self, work: &Term, mut next: u64) {
         let mut pause = RETRY_MIN;
-        let mut applied = self.consensus.applied();
+        let mut applied = self.consensus.reads().watch_applied();
         loop {
             if applied.wait_for(|applied| applied.covers(next)).await.is_err() {
                 return;
@@ -232,14 +238,14 @@ impl Shipper {
             let sent = sent.unwrap_or_else(|_| Err(self.place.timed_out()));
             self.note(&mut work.troubles.lock().log, sent.as_ref().err());
             match sent {
-                Ok((last, more)) => {
+                Ok(Shipped { last, has_more }) => {
                     next = last.saturating_add(1);
                     pause = RETRY_MIN;
 
                     // What came meanwhile is no older than this part's beginning.
                     let is_behind = applied.borrow().covers(next);
                     work.troubles.lock().behind_since = is_behind.then_some(begun);
-                    if !more {
+                    if !has_more {
                         let took = self.clock.monotonic().saturating_sub(begun);
                         tokio::time::sleep(GATHER.saturating_sub(took)).await;
                     }
@@ -252,20 +258,22 @@ impl Shipper {
         }
     }
 
-    /// Sends entries from `next` on: up to which, and whether there are more to go at once.
-    async fn ship(&self, work: &Term, next: u64, bytes_max: usize) -> Result<(u64, bool), BackupError> {
-        let progress = *self.consensus.applied().borrow();
+    /// Sends one segment of entries, starting at `next`.
+    async fn ship(&self, work: &Term, next: u64, bytes_max: usize) -> Result<Shipped, BackupError> {
+        let progress = *self.consensus.reads().watch_applied().borrow();
         let applied = progress.applied.map_or(0, |at| at.index);
-        let Some(mut entries) = self.consensus.logged(next, bytes_max).await? else {
+        let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
             // The log was let go before it could be sent, or another wrote there by the same cluster's name.
-            let first = self.consensus.first_logged();
+            let first = self.consensus.storage().first_log_index();
             tracing::warn!(next, first, "the backup has a gap, and begins again with a whole image");
             work.want_image();
-            return Ok((first.saturating_sub(1), true));
+            return Ok(Shipped { last: first.saturating_sub(1), has_more: true });
         };
         // The revision is known only for that index.
         entries.retain(|entry| entry.index <= applied);
-        let Some(last) = entries.last().map(|last| last.index) else { return Ok((next.saturating_sub(1), false)) };
+        let Some(last) = entries.last().map(|last| last.index) else {
+            return Ok(Shipped { last: next.saturating_sub(1), has_more: false });
+        };
         if entries.iter().any(|entry| is_restore(&entry.bytes)) {
             work.want_image();
         }
@@ -274,7 +282,7 @@ impl Shipper {
         let content = Content { entries, revision: (last == applied).then_some(progress.revision) };
         self.put_segment(self.seal(work).await?, &segment, &content).await?;
         work.shipped.store(last, Ordering::Relaxed);
-        Ok((last, applied > last))
+        Ok(Shipped { last, has_more: applied > last })
     }
 
     async fn put_segment(&self, seal: &Seal, segment: &Segment, content: &Content) -> Result<(), BackupError> {

@@ -47,7 +47,7 @@ pub(super) async fn announce(consensus: Consensus, identity: Identity, advertise
     let id = identity.node_id;
     loop {
         // A newcomer is told of the membership it is in a moment later.
-        if let Some(known) = consensus.member(id) {
+        if let Some(known) = consensus.roster().get(id) {
             let wanted = advertised.of_member(&known);
             if wanted == known {
                 return;
@@ -66,7 +66,7 @@ pub(super) async fn announce(consensus: Consensus, identity: Identity, advertise
 async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker: &Asker) -> Option<String> {
     let id = identity.node_id;
     let hears_leader = consensus.state().leader.is_some();
-    if hears_leader && consensus.take_in(id, wanted.clone(), CHANGE).await.is_ok() {
+    if hears_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE).await.is_ok() {
         return Some("this member".to_owned());
     }
     let card = Card {
@@ -78,7 +78,7 @@ async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker
         peer_url: wanted.peer_url.clone(),
         client_url: wanted.client_url.clone(),
     };
-    for (_, other) in consensus.members().into_iter().filter(|(other, _)| *other != id) {
+    for other in consensus.roster().others().map(|peer| peer.member) {
         match asker.ask(&other.peer_url, Question::Join(card.clone())).await {
             Ok(Heard { told: Told { answer: Answer::Welcome { .. }, .. }, .. }) => return Some(other.name),
             Ok(_) => {}

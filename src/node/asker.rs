@@ -3,9 +3,9 @@
 //! Invariants: a token and a proof of the secret go only where TLS is spoken; a token is shown only to members that
 //! were there when it was made.
 
+use super::error::{NodeError, setting};
 use super::reception::{Answer, Asked, Card, Question, Told};
 use super::secret::Secret;
-use super::{NodeError, setting};
 use crate::env::{Clock, Entropy};
 use crate::model::codec;
 use crate::peer::{Settings, Visit};
@@ -66,7 +66,7 @@ impl Asker {
         Ok(Heard { told, key: by })
     }
 
-    /// Who is there, and whom that member has met.
+    /// Returns the member at `url`, and the cards of the members that it has met.
     pub(super) async fn describe(&self, url: &str, own: &Card) -> Result<(Found, Vec<Card>), String> {
         let Heard { told, key } = self.ask(url, Question::Describe(own.clone())).await?;
         match told.answer {
@@ -74,12 +74,10 @@ impl Asker {
             _ => Err(format!("{url} answered something else")),
         }
     }
-}
 
-impl Asker {
     /// Two processes of one identity could vote for two leaders.
     pub(super) async fn refuse_copy(&self, consensus: &Consensus, id: MemberId, session: u64) -> Result<(), NodeError> {
-        let members = consensus.members();
+        let members = consensus.roster().list();
         let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
         let Ok(heard) = self.ask(&own.peer_url, Question::Session).await else { return Ok(()) };
         let is_itself = matches!(heard.told.answer, Answer::Session(there) if there == session);

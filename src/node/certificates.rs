@@ -4,7 +4,7 @@
 //! bad for longer than it takes to replace them is told. A certificate that this member made is renewed before its end.
 
 use super::config::{Checked, Tls, TlsMode};
-use super::{NodeError, setting};
+use super::error::{NodeError, setting};
 use crate::env::{Clock, TaskSet};
 use crate::net::tls::{About, MemberKey, Served, ServerFiles, ServerTls, TlsError, Validity, moment, self_signed};
 use crate::service::{CertificateEnd, Certificates, Service};

@@ -35,17 +35,17 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
                 tracing::info!("there is a quorum again");
                 service.note_missing(Vec::new());
             }
-            let was_offered = leader == state.id && consensus.was_offered_the_lead();
-            told.leader((leader, state.term), leader == state.id, was_offered);
+            let was_offered = leader == state.id && consensus.leader().take_offer();
+            told.leader(leader, state.term, leader == state.id, was_offered);
             continue;
         }
         // A member whose disk hangs cannot follow a leader, and has logged that cause already.
-        if consensus.disk_stalled().is_some() {
+        if consensus.storage().stalled_for().is_some() {
             continue;
         }
         silent += pause;
         if silent >= election_max * PATIENCE {
-            let answered = consensus.about_members(LOOK_FOR_QUORUM).await;
+            let answered = consensus.roster().describe_all(LOOK_FOR_QUORUM).await;
             let voters = told.members.values().filter(|member| member.role == MemberRole::Voter);
             let mut missing: Vec<String> =
                 voters.filter(|member| !answered.contains_key(&member.id)).map(|member| member.name.clone()).collect();
@@ -86,25 +86,25 @@ impl Told {
         self.members = now;
     }
 
-    /// Only who leads can say how that came.
-    fn leader(&mut self, now: (u64, u64), is_here: bool, was_offered: bool) {
-        if self.leader == Some(now) {
+    /// Logs a new leader or term. Only the new leader itself knows why it took over.
+    fn leader(&mut self, now: u64, term: u64, is_here: bool, was_offered: bool) {
+        if self.leader == Some((now, term)) {
             return;
         }
-        let (leader, term) = (self.name(now.0), now.1);
-        let before = self.leader.replace(now).map(|(id, _)| id);
+        let leader = self.name(now);
+        let before = self.leader.replace((now, term)).map(|(id, _)| id);
         let former = before.map(|id| self.name(id)).unwrap_or_default();
         match before {
-            Some(id) if id != now.0 && was_offered => {
+            Some(id) if id != now && was_offered => {
                 tracing::info!(leader, term, former, "a new leader: the former one handed over");
             }
-            Some(id) if id != now.0 && !self.members.contains_key(&id) => {
+            Some(id) if id != now && !self.members.contains_key(&id) => {
                 tracing::info!(leader, term, former, "a new leader: the former one is no member any more");
             }
-            Some(id) if id != now.0 && is_here => {
+            Some(id) if id != now && is_here => {
                 tracing::info!(leader, term, former, "a new leader: nothing was heard of the former one");
             }
-            Some(id) if id != now.0 => tracing::info!(leader, term, former, "a new leader"),
+            Some(id) if id != now => tracing::info!(leader, term, former, "a new leader"),
             Some(_) => tracing::info!(leader, term, "the leader was elected again"),
             None => tracing::info!(leader, term, "there is a leader"),
         }

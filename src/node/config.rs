@@ -142,7 +142,8 @@ impl Config {
                 Err(error) => problems.extend(error.problems),
             }
         }
-        let (from_env, mut warnings) = env_settings(&layers.env);
+        let mut warnings = Vec::new();
+        let from_env = env_settings(&layers.env, &mut warnings);
         let etcd = etcd::translate(&layers.flags, &layers.env);
         overlay(&mut settings, etcd.env.clone(), Source::Env);
         overlay(&mut settings, from_env, Source::Env);
@@ -230,9 +231,8 @@ fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
 
 /// Unknown variables are no error (Kubernetes injects `TENURE_PORT` and its like for a service of
 /// that name), but one that is a slip away from a key earns a warning. An empty one counts as unset.
-fn env_settings(env: &BTreeMap<String, String>) -> (Vec<(&'static str, String)>, Vec<String>) {
+fn env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
     let mut values = Vec::new();
-    let mut warnings = Vec::new();
     for (variable, text) in env {
         let Some(rest) = variable.strip_prefix(ENV_PREFIX) else { continue };
         let name = rest.to_ascii_lowercase().replace('_', "-");
@@ -247,7 +247,7 @@ fn env_settings(env: &BTreeMap<String, String>) -> (Vec<(&'static str, String)>,
             }
         }
     }
-    (values, warnings)
+    values
 }
 
 /// What passes a file of variables on as it stands, as Docker does, leaves quotes around a value, and the end of a line

@@ -23,20 +23,19 @@ const ALARMS: [&str; 10] = [
 pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
     let status = service.status();
     // A leader that no quorum follows hears nobody, and says nothing of who is up.
-    let states = if status.is_leader { consensus.member_states_here() } else { None };
+    let states = if status.is_leader { consensus.roster().local_states() } else { None };
     let followed = states.into_iter().flatten().map(|state| Followed {
         name: state.member.name,
         is_reachable: state.in_reach,
         lag_entries: state.lag,
     });
-    let others = consensus.members().into_iter().filter(|(id, _)| *id != status.id);
     Facts {
         files_bytes: status.db_bytes,
         logical_bytes: status.db_bytes_in_use,
         quota_bytes: status.quota_bytes,
         leases: status.leases,
         alarms: ALARMS.map(|alarm| (alarm, status.alarms.contains(&alarm))).into(),
-        peers: others.map(|(id, member)| (id, member.name)).collect(),
+        peers: consensus.roster().others().map(|peer| (peer.id, peer.member.name)).collect(),
         followed: followed.collect(),
     }
 }

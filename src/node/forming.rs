@@ -8,12 +8,12 @@
 
 use super::asker::{Asker, Found, Heard};
 use super::config::Forming;
-use super::identity::{DataDir, Identity};
+use super::error::{NodeError, setting};
+use super::identity::Identity;
 use super::keys::Met;
 use super::progress::Progress;
 use super::reception::{Answer, Asked, Card, Question, Reception, Told};
 use super::restore_forming::{Place, find_place};
-use super::{NodeError, setting};
 use crate::raft::{Member, MemberId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +32,6 @@ pub(super) struct Formed {
 pub(super) async fn form(
     forming: &Forming,
     has_log: bool,
-    data: &DataDir,
     reception: &Reception,
     asker: &Asker,
 ) -> Result<Formed, NodeError> {
@@ -42,19 +41,14 @@ pub(super) async fn form(
         return Ok(Formed { identity, members: None });
     }
     match forming {
-        Forming::Alone => found(data, reception, asker, BTreeMap::new()).await,
-        Forming::Static(members) => form_static(members, data, reception, asker).await,
-        Forming::Expect { expect, join } => form_expected(*expect, join, data, reception, asker).await,
+        Forming::Alone => found(reception, asker, BTreeMap::new()).await,
+        Forming::Static(members) => form_static(members, reception, asker).await,
+        Forming::Expect { expect, join } => form_expected(*expect, join, reception, asker).await,
         Forming::Join(urls) => join(urls, reception, asker).await,
     }
 }
 
-async fn form_static(
-    members: &[(String, String)],
-    data: &DataDir,
-    reception: &Reception,
-    asker: &Asker,
-) -> Result<Formed, NodeError> {
+async fn form_static(members: &[(String, String)], reception: &Reception, asker: &Asker) -> Result<Formed, NodeError> {
     let own = reception.card();
     let mut others: Vec<&(String, String)> = members.iter().filter(|(name, _)| *name != own.name).collect();
     others.sort();
@@ -94,7 +88,7 @@ async fn form_static(
         tokio::time::sleep(ASK_PAUSE).await;
     }
     let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
-    found(data, reception, asker, cards).await
+    found(reception, asker, cards).await
 }
 
 async fn take_place(place: &Identity, met: Met, reception: &Reception) -> Result<Formed, NodeError> {
@@ -149,7 +143,6 @@ async fn wait_for_founder(
 async fn form_expected(
     expect: usize,
     join: &[String],
-    data: &DataDir,
     reception: &Reception,
     asker: &Asker,
 ) -> Result<Formed, NodeError> {
@@ -188,7 +181,7 @@ async fn form_expected(
             }
             if lower == 0 {
                 let others = all.into_iter().take(expect - 1).map(|found| (found.card.node_id, found)).collect();
-                return self::found(data, reception, asker, others).await;
+                return self::found(reception, asker, others).await;
             }
             progress.say(format!("waiting for {} to found the cluster", all[0].card.name));
         } else {
@@ -199,17 +192,11 @@ async fn form_expected(
 }
 
 /// Draws the cluster's id, unless that was done before a crash, and has the others write it down.
-async fn found(
-    data: &DataDir,
-    reception: &Reception,
-    asker: &Asker,
-    others: BTreeMap<MemberId, Found>,
-) -> Result<Formed, NodeError> {
+async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, Found>) -> Result<Formed, NodeError> {
     let mut identity = reception.identity();
     if identity.cluster_id == 0 {
         identity = identity.founding(&*asker.entropy);
-        data.save(&identity)?;
-        reception.become_(identity.clone());
+        reception.save_identity(identity.clone())?;
     }
     let mut progress = Progress::new(asker);
     // One of a release without keys has all go on by numbers, until it is upgraded.

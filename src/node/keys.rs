@@ -3,7 +3,8 @@
 //! Invariant: the key is made once and leaves the directory never; neither log, snapshot nor backup has it.
 
 use super::certificates::write;
-use super::{NodeError, setting};
+use super::error::{NodeError, setting};
+use super::privacy::{KEY_FILE, PEERS_FILE};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::codec;
 use crate::net::tls::{MemberKey, TlsError};
@@ -15,15 +16,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) const KEY: &str = "peer.key";
-pub(super) const MET: &str = "peers";
 /// How long the cluster may take to note the key.
 const CHANGE: Duration = Duration::from_millis(2_500);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Makes the key if there is none.
 pub(super) fn own(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
-    let path = data_dir.join(KEY);
+    let path = data_dir.join(KEY_FILE);
     let failed = |error: TlsError| setting(error.to_string());
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
@@ -48,15 +47,15 @@ pub(super) struct Met {
 
 impl Met {
     pub(super) fn load(data_dir: &Path) -> Result<Self, NodeError> {
-        match std::fs::read(data_dir.join(MET)) {
+        match std::fs::read(data_dir.join(PEERS_FILE)) {
             Ok(bytes) => Ok(codec::decode("the file `peers`", &bytes)?),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(setting(TlsError::of(&data_dir.join(MET), error).to_string())),
+            Err(error) => Err(setting(TlsError::of(&data_dir.join(PEERS_FILE), error).to_string())),
         }
     }
 
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), NodeError> {
-        write(&data_dir.join(MET), codec::encode(self)?).map_err(|error| setting(error.to_string()))
+        write(&data_dir.join(PEERS_FILE), codec::encode(self)?).map_err(|error| setting(error.to_string()))
     }
 
     pub(super) fn acquaintances(&self) -> Acquaintances {
@@ -71,7 +70,7 @@ impl Met {
 /// Has the others know this member by its key, once all can. Runs until they do.
 pub(super) async fn announce(consensus: Consensus, id: MemberId, own: Incarnation) {
     loop {
-        let members = consensus.members();
+        let members = consensus.roster().list();
         if let Some(known) = members.get(&id).map(|member| member.incarnation) {
             if known.is(own) {
                 return;
@@ -83,7 +82,7 @@ pub(super) async fn announce(consensus: Consensus, id: MemberId, own: Incarnatio
             }
             let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;
             let change = Change::Rekey { id, from: known, to: own };
-            if all_can && consensus.change(change, CHANGE).await.is_ok() {
+            if all_can && consensus.membership().change(change, CHANGE).await.is_ok() {
                 tracing::info!("the others know this member by its key from now on");
                 return;
             }
@@ -101,7 +100,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let first = own(dir.path()).unwrap().hash();
         assert_eq!(own(dir.path()).unwrap().hash(), first);
-        std::fs::write(dir.path().join(KEY), "no key").unwrap();
+        std::fs::write(dir.path().join(KEY_FILE), "no key").unwrap();
         let refused = own(dir.path()).unwrap_err().to_string();
         assert!(refused.contains("peer.key: this is no member's key"), "{refused}");
     }

@@ -25,7 +25,7 @@ pub(super) async fn beside<T>(listener: &Listener, tasks: &TaskSet, forming: imp
     let closing = CancellationToken::new();
     match listener.again() {
         Ok(listener) => {
-            let limits = super::listening(CONNECTIONS_MAX);
+            let limits = super::ports::limits(CONNECTIONS_MAX);
             let serving = listener.serve(api::lobby, limits, tasks.clone(), closing.clone(), DRAIN);
             tasks.spawn("lobby", serving.map(drop));
         }

@@ -1,7 +1,8 @@
 //! A port for who watches over this member: health and metrics, without a certificate or a user.
 
 use super::config::Checked;
-use super::{NodeError, io_error, listening};
+use super::error::{NodeError, io_error};
+use super::ports;
 use crate::api;
 use crate::env::TaskSet;
 use crate::net::Listener;
@@ -36,7 +37,7 @@ impl Monitor {
 
     pub(super) fn serve(self, state: Arc<api::State>, tasks: &TaskSet) {
         let Some(listener) = self.listener else { return };
-        let (allowed, stopping) = (listening(CONNECTIONS_MAX), tasks.stopping().clone());
+        let (allowed, stopping) = (ports::limits(CONNECTIONS_MAX), tasks.stopping().clone());
         let serving = listener.serve(api::monitoring(state), allowed, tasks.clone(), stopping, DRAIN);
         tasks.spawn("metrics port", serving.map(drop));
     }

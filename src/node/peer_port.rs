@@ -4,7 +4,8 @@
 //! and was not told where to listen goes on without it.
 
 use super::config::{Checked, Forming};
-use super::{NodeError, io_error, open_files};
+use super::error::{NodeError, io_error};
+use super::open_files;
 use crate::env::TaskSet;
 use crate::net::Listener;
 use crate::net::tls::MemberTls;
@@ -63,7 +64,7 @@ impl PeerPort {
             Err(error) => return Serving { failed: Some(error), closing, tasks },
         };
         let handler = move |request| door.clone().handle(request);
-        let allowed = super::listening(open_files::shares().peers);
+        let allowed = super::ports::limits(open_files::shares().peers);
         let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN);
         // Peers keep their streams open until then.
         tasks.spawn("peer port", serving.map(drop));
@@ -75,7 +76,7 @@ impl Serving {
     /// With others in the cluster there is no doing without the port.
     pub(super) fn must_serve(&self, consensus: &Consensus) -> Result<(), NodeError> {
         match &self.failed {
-            Some(error) if consensus.members().len() > 1 => Err(super::setting(error.to_string())),
+            Some(error) if consensus.roster().list().len() > 1 => Err(super::error::setting(error.to_string())),
             Some(error) => {
                 tracing::info!("alone without a peer port, this member cannot be joined by others: {error}");
                 Ok(())

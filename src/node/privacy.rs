@@ -8,17 +8,14 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+pub(super) const KEY_FILE: &str = "peer.key";
+pub(super) const PEERS_FILE: &str = "peers";
+pub(super) const RESTORE_MARK: &str = "RESTORED";
+
 const OTHERS: u32 = 0o077;
 const DIRS: [&str; 4] = ["wal", "snapshot", "state", "tls"];
-const FILES: [&str; 7] = [
-    "IDENTITY",
-    "IDENTITY.tmp",
-    "LOCK",
-    super::rescue::SOCKET,
-    super::keys::KEY,
-    super::keys::MET,
-    super::restore_mark::FILE,
-];
+const FILES: [&str; 7] =
+    ["IDENTITY", "IDENTITY.tmp", "LOCK", super::rescue::SOCKET, KEY_FILE, PEERS_FILE, RESTORE_MARK];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 

@@ -7,7 +7,7 @@ mod restored;
 
 pub(super) use restored::{Report, RestoreState, Stage};
 
-use super::NodeError;
+use super::error::NodeError;
 use super::identity::{DataDir, Identity};
 use super::keys::Met;
 use super::secret::{Proof, Secret};
@@ -269,8 +269,14 @@ impl Reception {
     }
 
     /// What was saved is now this member's identity.
-    pub(super) fn become_(&self, identity: Identity) {
+    fn become_(&self, identity: Identity) {
         self.0.identity.send_replace(identity);
+    }
+
+    pub(super) fn save_identity(&self, identity: Identity) -> Result<(), NodeError> {
+        self.0.data.save(&identity)?;
+        self.become_(identity);
+        Ok(())
     }
 
     async fn bind(&self, identity: Identity, met: Met) -> Result<(), NodeError> {
@@ -281,7 +287,7 @@ impl Reception {
         };
         match self.0.tasks.blocking(save).await {
             Some(result) => result?,
-            None => return Err(super::setting("saving the identity panicked".to_owned())),
+            None => return Err(super::error::setting("saving the identity panicked".to_owned())),
         }
         self.become_(identity);
         Ok(())
@@ -329,7 +335,7 @@ impl Reception {
 
     fn speaks_only_tls(&self) -> bool {
         let id = self.identity().node_id;
-        let own = self.0.consensus.get().and_then(|inside| inside.member(id));
+        let own = self.0.consensus.get().and_then(|inside| inside.roster().get(id));
         self.0.pass.secret.is_some() || own.is_some_and(|own| own.incarnation.key().is_some())
     }
 
@@ -403,13 +409,13 @@ impl Reception {
         if card.begun && card.cluster_id != self.identity().cluster_id {
             return Err(format!("{} belongs to another cluster than {}", card.name, self.0.card.name));
         }
-        let (cluster_id, members) = (self.identity().cluster_id, consensus.members());
+        let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
         // While members know each other by numbers, one of them may be of a release that knows no keys.
         let key = visitor.key.filter(|_| self.speaks_by_key(&members));
         let member = card.member(key);
         let is_known = members.values().any(|known| known.incarnation.is(member.incarnation));
         let place = if is_known { None } else { self.let_in(token, visitor, consensus, &members).await? };
-        let joined = consensus.take_in(place.unwrap_or(card.node_id), member, JOIN).await;
+        let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN).await;
         let refused = |failure: crate::model::Failure| match failure {
             crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
             other => other.to_string(),
@@ -452,12 +458,12 @@ impl Reception {
     /// What a newcomer needs until it has the membership, and for those that have not heard of it.
     async fn introduce(&self, consensus: &Consensus, id: MemberId, key: u128) -> Result<Met, String> {
         let hears = async {
-            while consensus.member(id).and_then(|member| member.incarnation.key()) != Some(key) {
+            while consensus.roster().get(id).and_then(|member| member.incarnation.key()) != Some(key) {
                 tokio::time::sleep(LOOK).await;
             }
         };
         tokio::time::timeout(JOIN, hears).await.map_err(|_| format!("{} is behind", self.0.card.name))?;
-        let (at, members) = (consensus.members_at(), consensus.members());
+        let (at, members) = (consensus.roster().latest_index(), consensus.roster().list());
         let data = self.0.data.clone();
         let own = self.0.tasks.blocking(move || Met::load(&data.root)).await;
         let own = own.and_then(Result::ok).unwrap_or_default().introduction();

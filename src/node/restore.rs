@@ -8,7 +8,8 @@
 //! whose restore was killed.
 
 use super::identity::{DataDir, Identity, IdentityError};
-use super::restore_mark::{self, Mark, Origin};
+use super::privacy::RESTORE_MARK;
+use super::restore_mark::{Mark, Origin};
 use crate::backup::Moment;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, moment};
 use crate::machine::{self, LeasePolicy, Machines};
@@ -279,7 +280,7 @@ impl Drop for Target {
         for dir in [self.data.wal(), self.data.snapshot(), self.data.state()] {
             drop(std::fs::remove_dir_all(dir));
         }
-        for file in [restore_mark::FILE, "LOCK"] {
+        for file in [RESTORE_MARK, "LOCK"] {
             drop(std::fs::remove_file(self.data.root.join(file)));
         }
         if !self.was_there {

@@ -10,12 +10,12 @@
 
 use super::asker::{Asker, Heard};
 use super::config::Forming;
+use super::error::{NodeError, setting};
 use super::identity::Identity;
 use super::keys::Met;
 use super::progress::Progress;
 use super::reception::{Answer, Question, Reception, Report, Stage, Told};
 use super::restore_mark::{Contact, Mark, Origin, Phase};
-use super::{NodeError, setting};
 use crate::raft::{Consensus, Member, MemberId};
 use crate::service::Service;
 use futures_util::future::join_all;
@@ -269,7 +269,7 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
     let (began, mut twin_heard_at) = (asker.clock.monotonic(), None);
     while let Some(mut mark) = reception.mark() {
         let Survey { peers, .. } = survey_peers(&mark.awaited, &reception, &asker).await;
-        let (own, members, before) = (reception.identity(), consensus.members(), mark.awaited.len());
+        let (own, members, before) = (reception.identity(), consensus.roster().list(), mark.awaited.len());
         let is_ours = |Report { card, stage, .. }: &Report| {
             card.cluster_id == own.cluster_id && matches!(stage, Stage::Serving | Stage::Other)
         };

@@ -4,17 +4,18 @@
 //! out can be repeated. A crash therefore leaves the directory undecided, or the next start finishes the work. It must
 //! not know how members reach that decision.
 
+use super::error::{NodeError, io_error, setting};
 use super::identity::{DataDir, Identity};
 use super::keys::Met;
+use super::privacy::RESTORE_MARK;
 use super::secret::{Proof, Secret};
-use super::{NodeError, certificates, io_error, setting, stores};
+use super::{certificates, stores};
 use crate::model::codec;
 use crate::raft::{Member, MemberId, plant_voters};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-pub(super) const FILE: &str = "RESTORED";
 const FORMAT: u8 = 1;
 
 /// What a directory was restored from. Directories with the same origin belong in one cluster.
@@ -80,12 +81,12 @@ impl Mark {
 
     /// Reads the mark, if there is one, and finishes what a crash interrupted. Call it before reading the identity.
     pub(super) fn load(data: &DataDir) -> Result<Option<Self>, NodeError> {
-        let path = data.root.join(FILE);
+        let path = data.root.join(RESTORE_MARK);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => read.map_err(io_error(format!("read {}", path.display()), ""))?,
         };
-        let mark = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(FILE, bytes).ok());
+        let mark = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(RESTORE_MARK, bytes).ok());
         let mut mark = mark.ok_or_else(|| {
             let hint = "delete that file if this member has served since its restore; otherwise restore it again";
             setting(format!("{} is damaged, or from a later release\nhint: {hint}", path.display()))
@@ -96,7 +97,7 @@ impl Mark {
 
     pub(super) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
         let bytes = [vec![FORMAT], codec::encode(self)?].concat();
-        certificates::write(&data.root.join(FILE), bytes).map_err(|error| setting(error.to_string()))
+        certificates::write(&data.root.join(RESTORE_MARK), bytes).map_err(|error| setting(error.to_string()))
     }
 
     /// Carries out a decision that has been saved.

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a proof is good for the two keys that it is made for, so nobody in between can use it.
 
-use super::{NodeError, setting};
+use super::error::{NodeError, setting};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::fmt;

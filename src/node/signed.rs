@@ -4,7 +4,7 @@
 //! knew; it is asked for keys at most once in ten seconds, however many tokens nobody knows the key of.
 
 use super::config::{Oidc, OwnTokenFiles};
-use super::{NodeError, setting};
+use super::error::{NodeError, setting};
 use crate::env::{Clock, TaskSet};
 use crate::net::root_cause;
 use crate::net::tls::{ClientFiles, ClientTls, TlsError};

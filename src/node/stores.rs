@@ -1,7 +1,8 @@
 //! Opens what is on disk: the log, the snapshots, and the engine under the history.
 
+use super::error::{NodeError, io_error};
 use super::identity::DataDir;
-use super::{NodeError, disk_watch, fatal, io_error};
+use super::{disk_watch, fatal};
 use crate::env::{Clock, give_way, take_turns};
 use crate::model::{Fault, limits};
 use crate::raft::{DiskStall, NewStore};

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 /// How long a start waits for other members. They may be the next to be started, by somebody who waits for this one.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The manager lets a start go on for so long after it has heard that it is at work.
-const AT_WORK: Duration = super::RECOVERY;
+const AT_WORK: Duration = super::error::RECOVERY;
 /// A start that takes no longer is not spoken of.
 const QUICK: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);

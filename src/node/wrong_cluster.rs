@@ -8,8 +8,8 @@
 
 use super::asker::Asker;
 use super::config::Forming;
+use super::error::{NodeError, setting};
 use super::reception::{Expectation, Question, Reception};
-use super::{NodeError, setting};
 use crate::env::TaskSet;
 use crate::raft::{Consensus, Member};
 use crate::service::Service;
@@ -42,14 +42,14 @@ pub(super) async fn visit_silent_members(consensus: Consensus, asker: Asker, clu
 
 /// The leader visits. Without one, everybody does.
 async fn list_silent_members(consensus: &Consensus) -> Vec<Member> {
-    if let Some(states) = consensus.member_states_here() {
+    if let Some(states) = consensus.roster().local_states() {
         return states.into_iter().filter(|state| !state.in_reach).map(|state| state.member).collect();
     }
     if consensus.state().leader.is_some() {
         return Vec::new();
     }
-    let answers = consensus.about_members(ASK_TIMEOUT).await;
-    consensus.members().into_iter().filter(|(id, _)| !answers.contains_key(id)).map(|(_, member)| member).collect()
+    let answers = consensus.roster().describe_all(ASK_TIMEOUT).await;
+    consensus.roster().others().filter(|peer| !answers.contains_key(&peer.id)).map(|peer| peer.member).collect()
 }
 
 /// Returns why this store stopped serving in an earlier run, if it did.
@@ -102,7 +102,7 @@ impl Guard {
     }
 
     fn is_established(&self) -> bool {
-        !self.was_founded_alone_now || self.consensus.members().len() > 1 || self.service.has_users()
+        !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.has_users()
     }
 
     async fn stop_serving(&self, reason: String) {

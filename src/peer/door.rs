@@ -8,7 +8,6 @@ use super::admission::{Acquaintances, Caller, Known};
 use super::codec::{Answer as Answered, Call, Message, Messages};
 use super::hello::{Hello, Identity, Refusal};
 use super::introduction::Introduction;
-use super::transport::vouch;
 use crate::env::Clock;
 use crate::model::limits;
 use crate::net::tls::{Certificate, MemberTls, known_by};
@@ -57,7 +56,7 @@ pub(super) const ENTRANCES: [(&str, Entrance); 5] = [
 /// How the caller came to the cluster, if it was introduced.
 pub(super) const INTRODUCTION: &str = "tenure-introduction";
 /// By which key others know who speaks, if TLS has shown another: of the caller, and of who answers a meeting.
-pub(super) const KEY: &str = "tenure-key";
+const KEY: &str = "tenure-key";
 /// Said by a member that starts: no reason for concern.
 pub(super) const NOT_YET: &str = "the member is not ready for its peers yet";
 /// A snapshot's next piece must arrive within this time.
@@ -68,6 +67,13 @@ pub(super) fn lane_path(lane: Lane) -> &'static str {
         Lane::Append => APPEND,
         Lane::Control => CONTROL,
         Lane::Snapshot => SNAPSHOT,
+    }
+}
+
+/// Names the key by which other members know this one, if TLS has shown a different key.
+pub(super) fn vouch(vouched: Option<&str>, metadata: &mut MetadataMap) {
+    if let Some(vouched) = vouched.and_then(|text| text.parse().ok()) {
+        metadata.insert(KEY, vouched);
     }
 }
 
@@ -87,7 +93,7 @@ pub trait Answerer: Debug + Send + Sync + 'static {
 impl Answerer for Consensus {
     fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let consensus = self.clone();
-        Box::pin(async move { consensus.answer(request).await })
+        Box::pin(async move { consensus.responder().answer(request).await })
     }
 
     fn answer_stream(
@@ -95,16 +101,16 @@ impl Answerer for Consensus {
         lane: Lane,
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, TransportError>> {
-        self.answer_stream(lane, requests)
+        self.responder().answer_stream(lane, requests)
     }
 
     fn known(&self) -> Known {
-        let members = self.members().into_iter().map(|(id, member)| (id, member.incarnation)).collect();
-        Known { members, since: self.members_since() }
+        let members = self.roster().list().into_iter().map(|(id, member)| (id, member.incarnation)).collect();
+        Known { members, since: self.roster().committed_index() }
     }
 
     fn has_removed(&self, id: MemberId) -> bool {
-        self.has_member(id) == Some(false)
+        self.roster().contains(id) == Some(false)
     }
 }
 

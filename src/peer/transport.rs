@@ -5,7 +5,7 @@
 //! every try; dropping the answers of a stream ends its requests too.
 
 use super::codec::{Call, Message, Messages};
-use super::door::{EXCHANGE, INTRODUCTION, KEY, NOT_YET, lane_path};
+use super::door::{EXCHANGE, INTRODUCTION, NOT_YET, lane_path, vouch};
 use super::exchange::Exchange;
 use super::hello::{Hello, Identity, Refusal, same_incarnation};
 use super::introduction::Introduction;
@@ -341,13 +341,6 @@ impl Connections {
     fn late(&self, timeout: Duration) -> TransportError {
         let url = &self.peer.member.peer_url;
         TransportError::Failed(format!("{url}: no answer within {} ms", timeout.as_millis()))
-    }
-}
-
-/// Says by which key others know who calls, where it has shown another.
-pub(super) fn vouch(vouched: Option<&str>, metadata: &mut MetadataMap) {
-    if let Some(vouched) = vouched.and_then(|text| text.parse().ok()) {
-        metadata.insert(KEY, vouched);
     }
 }
 

@@ -1,10 +1,10 @@
 //! Questions to a member that need not be of this cluster: how clusters are formed and joined.
 
 use super::codec::Messages;
-use super::door::{MEET, known_as};
+use super::door::{MEET, known_as, vouch};
 use super::hello::Refusal;
 use super::link::{authority, endpoint};
-use super::transport::{Settings, told, vouch};
+use super::transport::{Settings, told};
 use crate::net::tls::{Calling, speaks_no_tls};
 use crate::net::{HyperWire, Security, Wire, root_cause};
 use crate::telemetry::peers::PeerMetrics;

@@ -22,8 +22,17 @@ mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use handle::consensus::{Consensus, LeaderHandler, MemberHandler, Parts, StartError, State};
-pub use handle::restore::Staged;
+pub use handle::consensus::{Consensus, Parts, StartError};
+pub use handle::integrity::Integrity;
+pub use handle::leadership::Leadership;
+pub use handle::membership::Membership;
+pub use handle::peers::Responder;
+pub use handle::questions::{LeaderHandler, MemberHandler, Questions};
+pub use handle::reads::Reads;
+pub use handle::replica::State;
+pub use handle::restore::{Restores, Staged};
+pub use handle::roster::Roster;
+pub use handle::storage::Storage;
 pub use link::agreement::Standing;
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};

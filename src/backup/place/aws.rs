@@ -1,10 +1,10 @@
 //! Opens an S3 bucket with the settings that the `aws` command would use: variables first, then the profile.
 
+use super::backend::{Backend, Client, build_retry};
 use super::credentials::{
-    Cached, Source, ask_service, check_printable, parse_json, read_field, read_file, read_variable, run_program,
+    Cached, Expiring, Source, ask_service, check_printable, parse_json, read_field, read_file, run_program,
 };
-use super::http::{Connector, check_endpoint, check_url};
-use super::{Backend, Client, build_retry};
+use super::http::{Connector, check_endpoint, check_url, read_variable};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, Checksum};
 use object_store::client::HttpClient;
 use std::collections::BTreeMap;
@@ -105,9 +105,9 @@ enum Origin {
 impl Source for Origin {
     type Credential = AwsCredential;
 
-    async fn fetch(&self, _now_ms: u64) -> Result<(AwsCredential, Option<u64>), String> {
+    async fn fetch(&self, _now_ms: u64) -> Result<Expiring<AwsCredential>, String> {
         let text = match self {
-            Self::Profile => return Ok((Profile::load()?.read_keys()?, None)),
+            Self::Profile => return Ok(Expiring { credential: Profile::load()?.read_keys()?, expiry_ms: None }),
             Self::Process(line) => run_program("the profile's credential_process", "/bin/sh", &["-c", line]).await?,
             Self::AwsCommand(profile) => {
                 run_program("the aws command", "aws", &["configure", "export-credentials", "--profile", profile])
@@ -123,7 +123,7 @@ impl Source for Origin {
         let token = read_field(&json, "SessionToken").or_else(|_| read_field(&json, "Token")).ok();
         let credential =
             build_credential(read_field(&json, "AccessKeyId")?, read_field(&json, "SecretAccessKey")?, token)?;
-        Ok((credential, json["Expiration"].as_str().and_then(crate::env::parse_moment)))
+        Ok(Expiring { credential, expiry_ms: json["Expiration"].as_str().and_then(crate::env::parse_moment) })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Opens a container of Azure Blob Storage with the settings that the `az` command would use.
 
-use super::credentials::{check_printable, read_variable};
-use super::http::{Connector, check_endpoint};
-use super::{Backend, Client, build_retry};
+use super::backend::{Backend, Client, build_retry};
+use super::credentials::check_printable;
+use super::http::{Connector, check_endpoint, read_variable};
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzureBuilder};
 
 /// The names that `az` reads, and the library does not.

@@ -1,4 +1,4 @@
-//! What the vendors' ways to find credentials share: variables, helper programs, token services and renewal.
+//! What the vendors' ways to find credentials share: files, helper programs, token services and renewal.
 
 use super::http::{check_url, find_host};
 use crate::env::{Clock as _, SystemClock};
@@ -17,11 +17,6 @@ use tokio::sync::Mutex;
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
 /// Assumed for credentials that do not say when they expire, so that a changed file is noticed.
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
-
-/// An empty variable counts as unset.
-pub(super) fn read_variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-}
 
 pub(super) fn read_file(path: &str) -> Result<String, String> {
     let text = crate::env::read_small_text(path).map_err(|error| format!("{path}: {error}"))?;
@@ -94,12 +89,17 @@ fn build_request(url: &str, headers: &[(&str, &str)], body: String) -> Option<Ht
     Some(request)
 }
 
+pub(super) struct Expiring<C> {
+    pub(super) credential: C,
+    /// When it expires, if that is known.
+    pub(super) expiry_ms: Option<u64>,
+}
+
 /// Where credentials come from.
 pub(super) trait Source: Send + Sync + 'static {
     type Credential: Send + Sync;
 
-    /// Also returns when they expire, if that is known.
-    fn fetch(&self, now_ms: u64) -> impl Future<Output = Result<(Self::Credential, Option<u64>), String>> + Send;
+    fn fetch(&self, now_ms: u64) -> impl Future<Output = Result<Expiring<Self::Credential>, String>> + Send;
 }
 
 /// Keeps credentials for half of their lifetime.
@@ -131,7 +131,7 @@ impl<S: Source> CredentialProvider for Cached<S> {
             return Ok(credential.clone());
         }
         let fetched = self.source.fetch(now_ms).await;
-        let (credential, expiry_ms) =
+        let Expiring { credential, expiry_ms } =
             fetched.map_err(|why| Error::Generic { store: "credentials", source: why.into() })?;
         let renew_ms = now_ms.midpoint(expiry_ms.unwrap_or(now_ms + DEFAULT_LIFETIME_MS));
         Ok(current.insert((Arc::new(credential), renew_ms)).0.clone())

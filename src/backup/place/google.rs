@@ -1,10 +1,10 @@
 //! Opens a bucket of Google Cloud Storage with the settings that Google's tools would use.
 
+use super::backend::{Backend, Client, build_retry};
 use super::credentials::{
-    Cached, Source, ask_service, check_printable, parse_json, read_field, read_file, read_variable, run_program,
+    Cached, Expiring, Source, ask_service, check_printable, parse_json, read_field, read_file, run_program,
 };
-use super::http::{Connector, check_endpoint};
-use super::{Backend, Client, build_retry};
+use super::http::{Connector, check_endpoint, read_variable};
 use object_store::ClientConfigKey;
 use object_store::client::HttpClient;
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey as Key};
@@ -80,16 +80,16 @@ enum Origin {
 impl Source for Origin {
     type Credential = GcpCredential;
 
-    async fn fetch(&self, now_ms: u64) -> Result<(GcpCredential, Option<u64>), String> {
-        let (token, expiry_ms) = match self {
+    async fn fetch(&self, now_ms: u64) -> Result<Expiring<GcpCredential>, String> {
+        let Expiring { credential: token, expiry_ms } = match self {
             Self::Federation(federation) => federation.fetch_token(now_ms).await?,
             Self::Gcloud(path) => {
                 let file = format!("GOOGLE_APPLICATION_CREDENTIALS={path}");
                 let arguments = [&file, "gcloud", "auth", "application-default", "print-access-token"];
-                (run_program("the gcloud command", "env", &arguments).await?, None)
+                Expiring { credential: run_program("the gcloud command", "env", &arguments).await?, expiry_ms: None }
             }
         };
-        Ok((GcpCredential { bearer: check_printable(token, "the access token")? }, expiry_ms))
+        Ok(Expiring { credential: GcpCredential { bearer: check_printable(token, "the access token")? }, expiry_ms })
     }
 }
 
@@ -100,21 +100,20 @@ struct Federation {
 }
 
 impl Federation {
-    async fn fetch_token(&self, now_ms: u64) -> Result<(String, Option<u64>), String> {
+    async fn fetch_token(&self, now_ms: u64) -> Result<Expiring<String>, String> {
         let form = self.build_exchange(&self.read_subject_token().await?)?;
         let headers = [("content-type", "application/x-www-form-urlencoded")];
         let answer = self.post(&read_field(&self.settings, "token_url")?, &headers, form).await?;
         let token = read_field(&answer, "access_token")?;
         let Some(url) = self.settings["service_account_impersonation_url"].as_str() else {
-            return Ok((
-                token,
-                answer["expires_in"].as_u64().map(|seconds| now_ms.saturating_add(seconds.saturating_mul(1000))),
-            ));
+            let expiry_ms = answer["expires_in"].as_u64().map(|secs| now_ms.saturating_add(secs.saturating_mul(1000)));
+            return Ok(Expiring { credential: token, expiry_ms });
         };
         let bearer = format!("Bearer {token}");
         let headers = [("content-type", "application/json"), ("authorization", &bearer)];
         let answer = self.post(url, &headers, json!({ "scope": [SCOPE] }).to_string()).await?;
-        Ok((read_field(&answer, "accessToken")?, answer["expireTime"].as_str().and_then(crate::env::parse_moment)))
+        let expiry_ms = answer["expireTime"].as_str().and_then(crate::env::parse_moment);
+        Ok(Expiring { credential: read_field(&answer, "accessToken")?, expiry_ms })
     }
 
     async fn post(&self, url: &str, headers: &[(&str, &str)], body: String) -> Result<Value, String> {

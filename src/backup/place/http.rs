@@ -1,6 +1,5 @@
 //! Connections to a bucket and to token services: time limits, trusted certificates, and errors that name host and cause.
 
-use super::credentials::read_variable;
 use crate::net::root_cause;
 use crate::net::tls::ClientTls;
 use async_trait::async_trait;
@@ -16,6 +15,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// For a request that moves a part of an image, or joins the parts. Others have the library's limit of 30 s.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 const LONG_BYTES: usize = 256 << 10;
+
+/// An empty variable counts as unset.
+pub(super) fn read_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
 
 /// A request that got no answer.
 #[derive(Debug, thiserror::Error)]

@@ -78,7 +78,7 @@ impl Shipper {
             );
             return true;
         }
-        let now_ms = self.consensus.applied().borrow().now_ms;
+        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let every_ms = u64::try_from(self.retention.image_every.as_millis()).unwrap_or(u64::MAX);
         let log_bytes: u64 = catalog.chain(newest.index).iter().map(|segment| segment.bytes).sum();
         now_ms.saturating_sub(newest.at_ms) >= every_ms || log_bytes >= newest.bytes.max(LOG_BYTES_MIN)
@@ -89,7 +89,7 @@ impl Shipper {
         let Some(newest) = catalog.find_newest_proved().filter(|image| image.is_sealed == seal.is_on()) else {
             return Ok(false);
         };
-        match proof::fetch_proof((&self.place, seal), &self.group(), newest).await {
+        match proof::fetch_proof(&self.place, seal, &self.group(), newest).await {
             Ok(Some(_)) => self.copy_key_object(seal, newest).await.map(|()| true),
             Err(error @ BackupError::Store { .. }) => Err(error),
             Ok(None) | Err(_) => Ok(false),
@@ -102,14 +102,14 @@ impl Shipper {
 
     /// The state as it is now, sent and read back.
     async fn add_image(&self, work: &Term, seal: &Seal, catalog: &Catalog) -> Result<(), BackupError> {
-        let at = self.consensus.trigger_snapshot(WRITE_TIMEOUT).await;
+        let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
-        let expected = self.consensus.state_hash_noted(at);
-        let at_ms = match self.consensus.logged(at.index, 1).await? {
+        let expected = self.consensus.storage().recorded_state_hash(at);
+        let at_ms = match self.consensus.storage().read_log(at.index, 1).await? {
             Some(entries) => log_time(&entries)?,
             None => None,
         };
-        let at_ms = at_ms.unwrap_or_else(|| self.consensus.applied().borrow().now_ms);
+        let at_ms = at_ms.unwrap_or_else(|| self.consensus.reads().watch_applied().borrow().now_ms);
         let (store, id) = (self.snapshots.clone(), SnapshotId { index: at.index, term: at.term });
         let opened = self.tasks.blocking(move || Ok((store.read(id)?.meta().revision, store.raw(id)?))).await;
         let (revision, raw) = opened.unwrap_or_else(panicked)?;
@@ -156,7 +156,7 @@ impl Shipper {
         let local = |error: io::Error| BackupError::store(&self.scratch.display().to_string(), error);
         self.clear_scratch().await.map_err(local)?;
         std::fs::create_dir_all(&self.scratch).map_err(local)?;
-        let fetched = proof::fetch((&self.place, seal), &self.group(), image, (&self.scratch, &self.tasks)).await;
+        let fetched = proof::fetch(&self.place, seal, &self.group(), image, &self.scratch, &self.tasks).await;
         let loaded = match fetched {
             Ok(file) => {
                 let (clock, scratch) = (self.clock.clone(), self.scratch.clone());

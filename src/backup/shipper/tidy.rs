@@ -31,11 +31,10 @@ impl Shipper {
     }
 
     pub(super) async fn merge_and_delete_objects(&self, work: &Term, seal: &Seal, catalog: &Catalog) {
-        let now_ms = self.consensus.applied().borrow().now_ms;
-        let name = |(bare, is_sealed): (String, bool)| self.name_object(&bare, is_sealed);
+        let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
         let merged = self.merge_all(work, seal, catalog).await;
         let superfluous = catalog.superfluous(now_ms, self.retention.age, self.retention.images);
-        self.delete_all(work, superfluous.into_iter().map(name)).await;
+        self.delete_all(work, superfluous.into_iter().map(|name| self.name_object(&name, false))).await;
         self.delete_all(work, self.name_segments(&catalog.merged)).await;
         self.delete_all(work, self.name_segments(&merged)).await;
     }
@@ -74,7 +73,7 @@ impl Shipper {
     async fn merge(&self, work: &Term, seal: &Seal, parts: &[Segment]) -> Result<(), BackupError> {
         let [first, .., last] = parts else { return Err(BackupError::Wanted("there is nothing to merge".to_owned())) };
         let (group, mut all) = (self.group(), Content::default());
-        let mut fetched = rebuild::fetch_all((&self.place, seal), &group, parts);
+        let mut fetched = rebuild::fetch_all(&self.place, seal, &group, parts);
         while let Some(Content { entries, revision }) = fetched.try_next().await? {
             all.entries.extend(entries);
             all.revision = revision;

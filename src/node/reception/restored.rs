@@ -5,9 +5,9 @@
 //! founder is chosen.
 
 use super::{Answer, Card, JOIN, Reception, Told, Visitor};
+use crate::node::error::{NodeError, setting};
 use crate::node::restore_mark::{Mark, Phase};
 use crate::node::secret::Proof;
-use crate::node::{NodeError, setting};
 use crate::raft::MemberId;
 use serde::{Deserialize, Serialize};
 
@@ -127,7 +127,7 @@ impl Reception {
         let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.mark(), visitor.key) else {
             return Err(format!("{} serves no restored cluster", self.0.card.name));
         };
-        let (members, mut member) = (consensus.members(), other.card.member(Some(key)));
+        let (members, mut member) = (consensus.roster().list(), other.card.member(Some(key)));
         let (mut node_id, is_awaited) = (other.card.restored_id(key), mark.is_awaiting(&member.name));
         match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_expected()) {
             // A late member keeps the id of the place that it filled, and may have missed the answer.
@@ -142,7 +142,8 @@ impl Reception {
                 if is_awaited {
                     member.incarnation = member.incarnation.to_vote();
                 }
-                node_id = consensus.take_in(node_id, member, JOIN).await.map_err(|failure| failure.to_string())?;
+                let added = consensus.membership().add_joining(node_id, member, JOIN).await;
+                node_id = added.map_err(|failure| failure.to_string())?;
             }
         }
         let met = self.introduce(consensus, node_id, key).await?;

@@ -5,12 +5,12 @@
 //! vote it came with and what is committed here (openraft panics on one that does not).
 
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Failure, Fault, Outcome, Why, codec};
+use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::link::agreement::Standing;
 use crate::raft::link::read_index::Asker;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
-use crate::raft::protocol::transport::{Lane, TransportError};
+use crate::raft::protocol::transport::{Answers, Lane, TransportError, failed};
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::Stored;
@@ -24,83 +24,95 @@ use serde::Serialize;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+/// Answers the requests of other members.
+#[derive(Debug, Clone, Copy)]
+pub struct Responder<'a>(&'a Consensus);
+
 impl Consensus {
+    #[must_use]
+    pub fn responder(&self) -> Responder<'_> {
+        Responder(self)
+    }
+}
+
+impl Responder<'_> {
     /// Answers one request of a peer's `Transport::call`.
     ///
     /// # Errors
     /// If the request is not understood, or Raft has ended here.
-    pub async fn answer(&self, request: Bytes) -> Result<Bytes, TransportError> {
-        let call = codec::decode::<Call>("peer's request", &request).map_err(broken)?;
-        let is_raft_s = matches!(call, Call::Vote(_) | Call::PreVote(_) | Call::TransferLeader(_) | Call::Heartbeat(_));
-        if is_raft_s && self.is_ending() {
-            return Err(ended("this member shuts down"));
+    pub async fn answer(self, request: Bytes) -> Result<Bytes, TransportError> {
+        let (consensus, replica) = (self.0, self.0.replica());
+        let call = codec::decode::<Call>("peer's request", &request).map_err(failed)?;
+        let is_for_raft =
+            matches!(call, Call::Vote(_) | Call::PreVote(_) | Call::TransferLeader(_) | Call::Heartbeat(_));
+        if is_for_raft && replica.is_ending() {
+            return Err(failed("this member shuts down"));
         }
         match call {
-            Call::Vote(vote) => encode(&self.raft().vote(vote).await.map_err(ended)?),
-            Call::PreVote(vote) => encode(&self.raft().pre_vote(vote).await.map_err(ended)?),
+            Call::Vote(vote) => encode(&replica.link.raft.vote(vote).await.map_err(failed)?),
+            Call::PreVote(vote) => encode(&replica.link.raft.pre_vote(vote).await.map_err(failed)?),
             Call::TransferLeader(transfer) => {
-                self.offered().store(true, std::sync::atomic::Ordering::Relaxed);
-                encode(&self.raft().handle_transfer_leader(transfer).await.map_err(ended)?)
+                consensus.leader().note_offer();
+                encode(&replica.link.raft.handle_transfer_leader(transfer).await.map_err(failed)?)
             }
             Call::Heartbeat(beat) => {
-                let response = self.raft().append_entries(beat).await.map_err(ended)?;
+                let response = replica.link.raft.append_entries(beat).await.map_err(failed)?;
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.note_leader_heard();
+                    replica.link.heard.note();
                 }
                 encode(&response)
             }
-            Call::Propose(batch) => encode(&match self.ensure_writable() {
-                Ok(()) => self.batcher().propose_while_leading(batch, self.leading()).await,
+            Call::Propose(batch) => encode(&match replica.ensure_writable() {
+                Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
                 Err(failure) => vec![Err(failure); batch.len()],
             }),
-            Call::ReadIndex { remaining_ms } => encode(&self.read_index(Duration::from_millis(remaining_ms)).await),
+            Call::ReadIndex { remaining_ms } => {
+                encode(&consensus.reads().read_index(Duration::from_millis(remaining_ms)).await)
+            }
             Call::ReadIndexFor { id, term, remaining_ms } => {
-                encode(&self.read_index_for(Asker { id, term }, Duration::from_millis(remaining_ms)).await)
+                encode(&consensus.reads().read_index_for(Asker { id, term }, Duration::from_millis(remaining_ms)).await)
             }
             Call::Ask { question, remaining_ms } => {
-                encode(&self.answer_question(question, Duration::from_millis(remaining_ms)).await)
+                encode(&consensus.questions().answer_as_leader(question, Duration::from_millis(remaining_ms)).await)
             }
-            Call::AskAny(question) => encode(&self.answer_other(&question)),
+            Call::AskAny(question) => encode(&consensus.questions().answer_as_member(&question)),
             Call::Change { change, remaining_ms } => {
-                encode(&self.change_for_another(change, Duration::from_millis(remaining_ms)).await)
+                encode(&self.change_in_task(change, Duration::from_millis(remaining_ms)).await)
             }
-            Call::IsLatestTerm(term) => encode(&(self.link().log.term() <= term)),
-            Call::WouldLead => encode(&self.would_lead()),
-            Call::IsMember(id) => encode(&self.has_member(id)),
-            Call::About => encode(&self.about()),
-            Call::Members => encode(&self.member_states_here()),
-            Call::StateHash(at) => encode(&self.state_hash_at(at).await),
+            Call::IsLatestTerm(term) => encode(&(replica.link.log.term() <= term)),
+            Call::WouldLead => encode(&consensus.leader().is_willing()),
+            Call::IsMember(id) => encode(&consensus.roster().contains(id)),
+            Call::About => encode(&consensus.roster().describe_self()),
+            Call::Members => encode(&consensus.roster().local_states()),
+            Call::StateHash(at) => encode(&consensus.integrity().wait_for_hash(at).await),
             Call::Verdict(verdict) => {
-                self.take_verdict(&verdict);
+                consensus.integrity().accept_verdict(&verdict);
                 encode(&())
             }
             Call::SendImage { to, at_least, remaining_ms } => {
-                encode(&self.send_image(to, at_least, Duration::from_millis(remaining_ms)).await)
+                encode(&consensus.integrity().send_image(to, at_least, Duration::from_millis(remaining_ms)).await)
             }
-            Call::SendStaged { to, digest } => encode(&self.send_staged(to, digest).await),
-            Call::WallClock => encode(&self.clock().wall_ms()),
+            Call::SendStaged { to, digest } => encode(&consensus.restores().send_to_member(to, digest).await),
+            Call::WallClock => encode(&replica.clock().wall_ms()),
         }
     }
 
-    /// In a task of its own: no other change is begun meanwhile, and answers are polled only while the peer takes them.
-    async fn change_for_another(&self, change: Change, within: Duration) -> Result<MemberId, Failure> {
-        let (consensus, (done, outcome)) = (self.clone(), oneshot::channel());
-        self.tasks().spawn_until_stop("change of members", async move {
-            drop(done.send(consensus.change_here(change, within).await));
+    /// Makes a change in a task of its own. It blocks all other changes, and answers are polled only while the peer
+    /// reads them.
+    async fn change_in_task(self, change: Change, within: Duration) -> Result<MemberId, Failure> {
+        let (consensus, (done, outcome)) = (self.0.clone(), oneshot::channel());
+        self.0.replica().tasks.spawn_until_stop("change of members", async move {
+            drop(done.send(consensus.membership().change_as_leader(change, within).await));
         });
         outcome
             .await
             .unwrap_or_else(|_| Err(Failure::Unavailable { why: Why::ShuttingDown, outcome: Outcome::Unknown }))
     }
 
-    /// Answers the requests of a peer's `Transport::stream`, in order. The answers end with the
-    /// requests, or at the first error.
+    /// Answers the requests of a peer's `Transport::stream`, in order. The answers end with the requests, or at the
+    /// first error.
     #[must_use]
-    pub fn answer_stream(
-        &self,
-        lane: Lane,
-        requests: BoxStream<'static, Bytes>,
-    ) -> BoxStream<'static, Result<Bytes, TransportError>> {
+    pub fn answer_stream(self, lane: Lane, requests: BoxStream<'static, Bytes>) -> Answers {
         match lane {
             Lane::Append => without_repetitions(self.answer_appends(requests)),
             Lane::Control => self.answer_appends(requests),
@@ -108,35 +120,32 @@ impl Consensus {
         }
     }
 
-    fn answer_appends(&self, requests: BoxStream<'static, Bytes>) -> BoxStream<'static, Result<Bytes, TransportError>> {
+    fn answer_appends(self, requests: BoxStream<'static, Bytes>) -> Answers {
         // A request that is not understood ends the stream, as a broken connection would.
-        let receiver = self.clone();
+        let receiver = self.0.clone();
         let requests = requests
             .map(|request| codec::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
-            .take_while(move |request| std::future::ready(request.is_ok() && !receiver.is_ending()))
+            .take_while(move |request| std::future::ready(request.is_ok() && !receiver.replica().is_ending()))
             .filter_map(|request| std::future::ready(request.ok()));
-        let consensus = self.clone();
-        let answers = self.raft().stream_append(requests).map(move |answer| {
-            let answer = answer.map_err(ended)?;
+        let consensus = self.0.clone();
+        let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
+            let answer = answer.map_err(failed)?;
             // A conflict is an answer to the leader too; only a sender of an older term is none.
             if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
-                consensus.note_leader_heard();
+                consensus.replica().link.heard.note();
             }
             encode(&answer)
         });
         answers.boxed()
     }
 
-    /// Two answers: how much of the file is here already, and what became of it.
-    fn answer_snapshot(
-        &self,
-        mut requests: BoxStream<'static, Bytes>,
-    ) -> BoxStream<'static, Result<Bytes, TransportError>> {
-        let (opening, receiving) = (self.clone(), self.clone());
+    /// Answers twice: how much of the file is here already, and then what became of it.
+    fn answer_snapshot(self, mut requests: BoxStream<'static, Bytes>) -> Answers {
+        let (opening, receiving) = (self.0.clone(), self.0.clone());
         let opened = async move {
-            let head = requests.next().await.ok_or_else(|| refused("an empty snapshot stream"))?;
-            let head: Head = codec::decode("snapshot head", &head).map_err(broken)?;
-            let spool = opening.open_spool(&head).await?;
+            let head = requests.next().await.ok_or_else(|| failed("an empty snapshot stream"))?;
+            let head: Head = codec::decode("snapshot head", &head).map_err(failed)?;
+            let spool = opening.responder().open_spool(&head).await?;
             Ok((head, spool, requests))
         };
         let answers = stream::once(opened).flat_map(move |opened| {
@@ -146,52 +155,52 @@ impl Consensus {
             };
             let held = encode(&spool.bytes);
             let receiving = receiving.clone();
-            let taken = async move { receiving.receive_snapshot(head, spool, requests).await };
+            let taken = async move { receiving.responder().receive_snapshot(head, spool, requests).await };
             stream::once(std::future::ready(held)).chain(stream::once(taken)).boxed()
         });
         answers.boxed()
     }
 
-    /// Refuses what would not be taken before any of it is sent.
-    async fn open_spool(&self, head: &Head) -> Result<Spool, TransportError> {
+    /// Refuses an unwanted snapshot before any of it is sent.
+    async fn open_spool(self, head: &Head) -> Result<Spool, TransportError> {
         match &head.purpose {
             Purpose::Install(vote) => {
-                let Some(last) = head.meta.last_log_id else { return Err(refused("a snapshot of nothing")) };
-                let committed = self.raft().metrics().borrow_watched().local_committed;
+                let Some(last) = head.meta.last_log_id else { return Err(failed("a snapshot of nothing")) };
+                let committed = self.0.replica().link.raft.metrics().borrow_watched().local_committed;
                 if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
-                    return Err(refused("the snapshot contradicts what is committed here"));
+                    return Err(failed("the snapshot contradicts what is committed here"));
                 }
                 if !vote.committed || last.leader_id > vote.leader_id {
-                    return Err(refused("the snapshot is newer than the leader that sends it"));
+                    return Err(failed("the snapshot is newer than the leader that sends it"));
                 }
             }
-            Purpose::Repair if self.standing() != Standing::Outvoted => {
-                return Err(refused("the state of this member is not to be rebuilt"));
+            Purpose::Repair if self.0.replica().link.agreement.standing() != Standing::Outvoted => {
+                return Err(failed("the state of this member is not to be rebuilt"));
             }
             Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) => {}
         }
-        self.snapshots().spool(head).await.map_err(broken)
+        self.0.replica().snapshots.spool(head).await.map_err(failed)
     }
 
     async fn receive_snapshot(
-        &self,
+        self,
         head: Head,
         spool: Spool,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<Bytes, TransportError> {
-        let import = self.snapshots().receive(&head, spool, requests).await.map_err(broken)?;
+        let import = self.0.replica().snapshots.receive(&head, spool, requests).await.map_err(failed)?;
         match head.purpose {
             Purpose::Install(vote) => {
                 let snapshot = Snapshot { meta: head.meta, snapshot: Stored::Received(import.into()) };
-                self.note_leader_heard();
+                self.0.replica().link.heard.note();
                 let response: SnapshotResponse<Types> =
-                    self.raft().install_full_snapshot(vote, snapshot).await.map_err(ended)?;
+                    self.0.replica().link.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
                 encode(&response)
             }
-            Purpose::Repair => encode(&self.take_image(import).await.map_err(broken)?),
+            Purpose::Repair => encode(&self.0.integrity().install_image(import).await.map_err(failed)?),
             Purpose::Stage | Purpose::StageIn(_) => {
                 let namespace = head.purpose.staged_for().unwrap_or(DEFAULT_ID);
-                encode(&self.stage_here(*import, namespace).await)
+                encode(&self.0.restores().stage_locally(*import, namespace).await)
             }
         }
     }
@@ -199,9 +208,7 @@ impl Consensus {
 
 /// After each write the leader tells what is committed, by an append of nothing, whose answer is the one before again.
 /// It would have Raft do its rounds on the leader for nothing.
-fn without_repetitions(
-    answers: BoxStream<'static, Result<Bytes, TransportError>>,
-) -> BoxStream<'static, Result<Bytes, TransportError>> {
+fn without_repetitions(answers: Answers) -> Answers {
     let mut last = None;
     let is_new = move |answer: &Result<Bytes, TransportError>| {
         let answer = answer.as_ref().ok().cloned();
@@ -213,19 +220,7 @@ fn without_repetitions(
 }
 
 fn encode(answer: &impl Serialize) -> Result<Bytes, TransportError> {
-    codec::encode(answer).map(Bytes::from).map_err(broken)
-}
-
-fn broken(fault: Fault) -> TransportError {
-    TransportError::Failed(fault.to_string())
-}
-
-fn ended(error: impl ToString) -> TransportError {
-    TransportError::Failed(error.to_string())
-}
-
-fn refused(why: &str) -> TransportError {
-    TransportError::Failed(why.into())
+    codec::encode(answer).map(Bytes::from).map_err(failed)
 }
 
 #[cfg(test)]
@@ -236,7 +231,7 @@ mod tests {
     #[test]
     fn an_answer_is_given_again_only_after_another() {
         let answers = ["5", "5", "6", "6", "6", "5"].map(|answer| Ok(Bytes::from(answer)));
-        let answers = stream::iter(answers).chain(stream::once(std::future::ready(Err(refused("it ends")))));
+        let answers = stream::iter(answers).chain(stream::once(std::future::ready(Err(failed("it ends")))));
         let told = without_repetitions(answers.boxed()).collect::<Vec<_>>().now_or_never().unwrap();
         let told =
             told.into_iter().map(|answer| answer.ok().map(|answer| String::from_utf8_lossy(&answer).into_owned()));

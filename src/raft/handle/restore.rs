@@ -1,17 +1,20 @@
-//! A backup put in the place of a running cluster's state.
+//! Replaces the state of a running cluster with a backup.
 //!
-//! Its file is staged on the members that answer, and loaded there for trial, under its digest; then one log entry that
-//! names the digest activates it: each member, as it applies that entry, goes on with the backup's state.
-//! A member that applies the entry without having the file asks the others for it, and waits. Invariants:
-//! a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged file stays
-//! until its entry is purged here and applied by every member.
+//! The file is staged under its digest on the members that answer, and each loads it as a trial. Then one log entry
+//! that names the digest activates it: a member continues with the backup's state when it applies that entry. A member
+//! that lacks the file at that point asks the others for it and waits.
+//!
+//! Invariants: a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged
+//! file stays until its entry is purged here and applied by every member.
 
 use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Caller, Command, Failure, Fault, NamespaceId, Outcome, Proposal, Rejection, Reply, Revision, Why, codec,
 };
-use crate::raft::handle::consensus::Consensus;
+use crate::raft::handle::leadership::Leadership;
+use crate::raft::handle::replica::Replica;
+use crate::raft::handle::roster::Roster;
 use crate::raft::link::offer;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer};
@@ -20,9 +23,11 @@ use crate::raft::snapshots::seed::find_restores;
 use crate::raft::snapshots::staging::ASK_PAUSE;
 use crate::raft::snapshots::stored::Stored;
 use crate::raft::state::restored::Digest;
-use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
+use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
+use openraft::Snapshot;
 use openraft::errors::RaftError;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A backup is sent to a member, checked and loaded there in this time.
@@ -41,7 +46,7 @@ pub struct Staged {
     pub file_bytes: u64,
     /// Whether authentication is on in it.
     pub auth_enabled: bool,
-    /// Whose place it is to take; all of them go with the default one.
+    /// The namespace that it replaces. A backup for the default namespace replaces all of them.
     pub namespace: NamespaceId,
 }
 
@@ -53,65 +58,49 @@ fn bad(fault: Fault) -> Failure {
     }
 }
 
-fn purpose_of(namespace: NamespaceId) -> Purpose {
-    if namespace == DEFAULT_ID { Purpose::Stage } else { Purpose::StageIn(namespace) }
+/// Stages backups on the members and activates them.
+#[derive(Debug)]
+pub struct Restores {
+    pub(super) replica: Arc<Replica>,
+    pub(super) roster: Arc<Roster>,
+    pub(super) leadership: Arc<Leadership>,
 }
 
-impl Consensus {
-    /// The state of one namespace as a file of its own, and the revision that it has there.
-    ///
-    /// # Errors
-    /// `NamespaceNotFound`; a fault of the disk.
-    pub async fn image_of(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
-        let written = self.snapshots().write_apart(&self.link().applier, namespace).await?;
-        written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
-    }
-
-    /// Stages a backup on this member, where it is loaded for trial.
+impl Restores {
+    /// Stages a backup on this member, loads it as a trial, and lets `inspect` look at it.
     ///
     /// # Errors
     /// If it does not load.
-    pub async fn stage(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<Staged, Failure> {
-        self.stage_and_inspect(import, namespace, |_| ()).await.map(|(staged, ())| staged)
-    }
-
-    /// As `stage`, and lets `inspect` look at the loaded backup.
-    pub(crate) async fn stage_and_inspect<T>(
+    pub async fn stage<T>(
         &self,
         import: VerifiedImport,
         namespace: NamespaceId,
         inspect: impl FnOnce(&Machines) -> T,
     ) -> Result<(Staged, T), Failure> {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
-        self.stage_here(import, namespace).await?;
-        let prepared = self.link().applier.prepared.lock();
+        self.stage_locally(import, namespace).await?;
+        let prepared = self.replica.link.applier.prepared.lock();
         let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == (namespace, digest));
-        // If not, one that was staged by another member just now has taken its place.
+        // Another member may just have staged a different backup, which took its place.
         let (_, restored) = loaded.ok_or(Failure::not_proposed(Why::Overloaded))?;
         let machines = &restored.machine;
-        if let Some(name) = self.reader().view().name_of_namespace(namespace) {
+        if let Some(name) = self.replica.link.applier.reader().view().name_of_namespace(namespace) {
             machines.has_for(&name)?;
         }
         let auth_enabled = machines.reader().view().auth().0;
         Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
     }
 
-    /// Stages it on all the others, too; on each it is loaded for trial.
+    /// Stages it on the other members. Returns the names of the voters that could not take it.
     ///
     /// # Errors
-    /// If a member rejects it, or too few voters can take it.
-    pub async fn stage_elsewhere(&self, staged: &Staged) -> Result<(), Failure> {
-        self.ensure_staged_enough(&self.stage_where_possible(staged).await?)
-    }
-
-    /// Stages it on the other members, and returns the names of the voters that could not take it.
-    pub(crate) async fn stage_where_possible(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
-        let (voters, answering) = (&self.voters(), &self.about_members(REACH).await);
-        let others = self.members().into_iter().filter(|(id, _)| *id != self.link().id);
-        let sent = others.map(|(id, member)| async move {
-            let (name, file) = (member.name.clone(), (staged.digest, staged.file_bytes));
+    /// If a member rejects it.
+    pub async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
+        let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACH).await);
+        let sent = self.roster.others().map(|peer| async move {
+            let (id, name) = (peer.id, peer.member.name.clone());
             let sent = match answering.contains_key(&id) {
-                true => self.send_staged_to(Peer { id, member }, file, purpose_of(staged.namespace)).await,
+                true => self.send_file(peer, staged.digest, staged.file_bytes, staged.namespace).await,
                 false => Err(Failure::not_proposed(Why::Timeout)),
             };
             match sent {
@@ -127,57 +116,53 @@ impl Consensus {
     }
 
     /// A majority is enough, unless a member may run 0.2.0: that release can hang if it restarts without the file.
-    pub(crate) fn ensure_staged_enough(&self, missing_voters: &[String]) -> Result<(), Failure> {
-        let can_catch_up = self.reader().view().feature_level() >= FEATURE_LEVEL_0_3;
-        let spare = if can_catch_up { self.voters().len().saturating_sub(1) / 2 } else { 0 };
+    ///
+    /// # Errors
+    /// `NotStaged` if too many voters lack the backup.
+    pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
+        let can_catch_up = self.replica.link.applier.reader().view().feature_level() >= FEATURE_LEVEL_0_3;
+        let spare = if can_catch_up { self.roster.voters().len().saturating_sub(1) / 2 } else { 0 };
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
-    /// Gives up what was staged here and is not to be activated.
+    /// Discards a backup that was staged here and will not be activated.
     pub async fn unstage(&self, digest: [u8; 32]) {
-        self.link().applier.forget_prepared(&digest);
+        self.replica.link.applier.forget_prepared(&digest);
         self.unstage_unless_logged(move |staged| *staged == digest).await;
     }
 
     /// Removes staged files, but none that the log names: a restart, or a member that was away, needs those.
     async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
-        let log = self.link().log.clone();
+        let log = self.replica.link.log.clone();
         // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
-        if let Ok(logged) = self.snapshots().blocking(move || find_restores(&log)).await {
-            self.snapshots().unstage_where(move |staged| unwanted(staged) && !logged.contains(staged)).await;
+        if let Ok(logged) = self.replica.snapshots.blocking(move || find_restores(&log)).await {
+            self.replica.snapshots.unstage_where(move |staged| unwanted(staged) && !logged.contains(staged)).await;
         }
     }
 
-    pub(super) async fn stage_here(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
-        let (snapshots, applier) = (self.snapshots().clone(), self.link().applier.clone());
+    pub(super) async fn stage_locally(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
+        let (snapshots, applier) = (self.replica.snapshots.clone(), self.replica.link.applier.clone());
         let digest = import.summary().digest;
-        if self.have_all_applied(self.state().purged).await {
+        if self.have_all_applied(self.replica.state().purged).await {
             self.unstage_unless_logged(move |staged| *staged != digest).await;
         }
         snapshots.blocking(move || import.stage()).await?;
-        match snapshots.prepare(&applier, (namespace, digest)).await {
-            Ok(_) => {}
-            Err(fault) => {
-                snapshots.unstage_where(move |staged| *staged == digest).await;
-                return Err(bad(fault));
-            }
+        if let Err(fault) = snapshots.prepare(&applier, (namespace, digest)).await {
+            snapshots.unstage_where(move |staged| *staged == digest).await;
+            return Err(bad(fault));
         }
-        self.tasks().spawn_until_stop("staged backup", async move {
+        self.replica.tasks.spawn_until_stop("staged backup", async move {
             tokio::time::sleep(PREPARED).await;
             applier.forget_prepared(&digest);
         });
         Ok(())
     }
 
-    async fn send_staged_to(
-        &self,
-        peer: Peer,
-        (digest, bytes): (Digest, u64),
-        purpose: Purpose,
-    ) -> Result<(), Failure> {
-        let stored = Stored::Staged { digest, bytes, snapshots: self.snapshots().clone() };
-        let what = (Meta::default(), stored);
-        let sent = offer::send::<Result<(), Failure>>(&*self.link().transport, peer, purpose, what, STAGE);
+    async fn send_file(&self, peer: Peer, digest: Digest, bytes: u64, namespace: NamespaceId) -> Result<(), Failure> {
+        let purpose = if namespace == DEFAULT_ID { Purpose::Stage } else { Purpose::StageIn(namespace) };
+        let stored = Stored::Staged { digest, bytes, snapshots: self.replica.snapshots.clone() };
+        let snapshot = Snapshot { meta: Meta::default(), snapshot: stored };
+        let sent = offer::send::<Result<(), Failure>>(&*self.replica.link.transport, peer, purpose, snapshot, STAGE);
         match tokio::time::timeout(STAGE, sent).await {
             Ok(Ok(staged)) => staged,
             Ok(Err(error)) => Err(Failure::Fault(error.to_string())),
@@ -185,50 +170,47 @@ impl Consensus {
         }
     }
 
-    /// Sends a staged backup to a member that lacks it.
-    pub(super) async fn send_staged(&self, to: MemberId, digest: Digest) -> Result<bool, Failure> {
-        let store = self.snapshots().store().clone();
-        let raw = self.snapshots().blocking(move || store.raw_staged(&digest)).await?;
-        let (Some(raw), Some(member)) = (raw, self.member(to)) else { return Ok(false) };
-        let file = (digest, raw.length());
-        self.send_staged_to(Peer { id: to, member }, file, Purpose::Stage).await.map(|()| true)
+    /// Sends a staged backup to a member that lacks it. Returns whether there was one to send.
+    pub(super) async fn send_to_member(&self, to: MemberId, digest: Digest) -> Result<bool, Failure> {
+        let store = self.replica.snapshots.store().clone();
+        let raw = self.replica.snapshots.blocking(move || store.raw_staged(&digest)).await?;
+        let (Some(raw), Some(member)) = (raw, self.roster.get(to)) else { return Ok(false) };
+        self.send_file(Peer { id: to, member }, digest, raw.length(), DEFAULT_ID).await.map(|()| true)
     }
 
     async fn have_all_applied(&self, index: Option<u64>) -> bool {
         if index.is_none() {
             return true;
         }
-        let about = self.about_members(SWEEP_EVERY).await;
-        self.members().keys().all(|id| about.get(id).is_some_and(|about| about.applied >= index))
+        let about = self.roster.describe_all(SWEEP_EVERY).await;
+        self.roster.list().keys().all(|id| about.get(id).is_some_and(|about| about.applied >= index))
     }
 
     /// Removes the files of past restores. A member that has logged a restore but lacks its file cannot be helped by a
     /// snapshot, so the file stays until every member has applied the entry.
-    pub(super) async fn sweep_staged(self) {
+    pub(super) async fn sweep(self: Arc<Self>) {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
-            let oldest = self.snapshots().staging().activated.lock().values().min().copied();
+            let oldest = self.replica.snapshots.staging().activated.lock().values().min().copied();
             if let Some(index) = oldest
-                && oldest <= self.state().purged
+                && oldest <= self.replica.state().purged
                 && self.have_all_applied(oldest).await
             {
-                self.snapshots().unstage(index).await;
+                self.replica.snapshots.unstage(index).await;
             }
         }
     }
 
-    /// Asks the others for files that an entry names and that are not here. Until Raft ends.
-    pub(super) async fn fetch_staged(self) {
-        let mut wanted = self.snapshots().staging().wanted.subscribe();
+    /// Asks the other members for files that an entry names and that this member lacks.
+    pub(super) async fn fetch_missing(self: Arc<Self>) {
+        let mut wanted = self.replica.snapshots.staging().wanted.subscribe();
         loop {
             let digest = *wanted.borrow_and_update();
             if let Some(digest) = digest {
-                let own = self.link().id;
-                let members = self.members().into_iter().filter(|(id, _)| *id != own);
-                for (id, member) in members {
-                    let name = member.name.clone();
-                    let call = Call::SendStaged { to: own, digest };
-                    let asked = self.link().call(Peer { id, member }, Lane::Snapshot, &call, STAGE).await;
+                for peer in self.roster.others() {
+                    let name = peer.member.name.clone();
+                    let call = Call::SendStaged { to: self.replica.link.id, digest };
+                    let asked = self.replica.link.call(peer, Lane::Snapshot, &call, STAGE).await;
                     match asked {
                         Ok(Ok(true)) => break,
                         Ok(Ok(false)) | Err(_) => {}
@@ -244,32 +226,30 @@ impl Consensus {
         }
     }
 
-    /// Puts a staged backup in the place of the state, on all members; gives the new revision. For the leader.
+    /// On the leader, replaces the state of all members with a staged backup. Returns the new revision.
     ///
     /// # Errors
-    /// If this member does not lead; unknown if it is not known whether it was done.
-    pub async fn activate(&self, digest: [u8; 32], namespace: NamespaceId, wall_ms: u64) -> Result<Revision, Failure> {
-        self.activate_with(LeasePolicy::Drop, digest, namespace, wall_ms).await
-    }
-
-    pub(crate) async fn activate_with(
+    /// If this member does not lead, or an unknown outcome if the entry may have been appended.
+    pub(crate) async fn activate(
         &self,
         policy: LeasePolicy,
         digest: Digest,
         namespace: NamespaceId,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
-        self.ensure_writable()?;
+        self.replica.ensure_writable()?;
         let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
         let mut proposals = vec![propose(Command::Restore { digest }.within(namespace))];
         if policy == LeasePolicy::Keep {
             proposals.push(propose(LeasePolicy::KEEP_COMMAND));
         }
-        let (leading, applied_ms) = (*self.leading().borrow(), self.link().applier.progress().now_ms);
-        let proposed_at_ms = leading.map_or(applied_ms, |term| self.batcher().log_time(term, applied_ms, wall_ms));
+        let (leading, applied_ms) =
+            (*self.leadership.watch_term().borrow(), self.replica.link.applier.progress().now_ms);
+        let proposed_at_ms =
+            leading.map_or(applied_ms, |term| self.replica.batcher.log_time(term, applied_ms, wall_ms));
         let bytes = codec::encode(&Batch { proposed_at_ms, wall_ms, proposals })?;
-        // By itself, not through the batcher: nothing else is in its entry.
-        let write = self.raft().client_write(LogBatch { bytes: bytes.into() });
+        // It bypasses the batcher, so that nothing else is in its entry.
+        let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });
         let unknown = |why| Failure::Unavailable { why, outcome: Outcome::Unknown };
         let written = tokio::time::timeout(STAGE, write).await.map_err(|_| unknown(Why::Timeout))?;
         let outcomes = match written {

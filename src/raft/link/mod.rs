@@ -18,15 +18,14 @@ use crate::raft::proposals::answer::Answer;
 use crate::raft::proposals::batcher::{self, Route};
 use crate::raft::proposals::log_clock::median;
 use crate::raft::protocol::message::{Call, Forwarded};
-use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
+use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError, failed};
 use crate::raft::protocol::types::{Callback, LogBatch, Member, MemberId, Types};
 use crate::raft::snapshots::state_machine::Core;
 use crate::raft::state::applier::Applier;
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::{RaftMetrics, RaftServerMetrics};
+use openraft::metrics::RaftMetrics;
 use openraft::raft::ClientWriteResult;
 use openraft::{Instant, Membership, ServerState};
 use parking_lot::Mutex;
@@ -84,8 +83,7 @@ impl Heard {
     }
 }
 
-fn sole_voter(server: &RaftServerMetrics<Types>, id: MemberId) -> bool {
-    let mut voters = server.membership_config.voter_ids();
+fn is_sole_voter(mut voters: impl Iterator<Item = MemberId>, id: MemberId) -> bool {
     voters.next() == Some(id) && voters.next().is_none()
 }
 
@@ -93,10 +91,8 @@ impl Link {
     /// Nobody else can lead then, so there is no reason to wait for a time-out.
     pub(crate) async fn elect_if_alone(&self) {
         let id = self.id;
-        let alone = self.raft.with_raft_state(move |state| {
-            let mut voters = state.membership_state.effective().voter_ids();
-            voters.next() == Some(id) && voters.next().is_none()
-        });
+        let alone =
+            self.raft.with_raft_state(move |state| is_sole_voter(state.membership_state.effective().voter_ids(), id));
         if alone.await.unwrap_or(false) {
             drop(self.raft.trigger().elect(false).await);
         }
@@ -110,7 +106,7 @@ impl Link {
     /// committed. So a stale "alone" cannot be seen here while another leads.
     pub(crate) fn leads_alone(&self) -> bool {
         let server = self.server.borrow_watched();
-        server.state == ServerState::Leader && sole_voter(&server, self.id)
+        server.state == ServerState::Leader && is_sole_voter(server.membership_config.voter_ids(), self.id)
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -140,34 +136,26 @@ impl Link {
         question: &Call,
         timeout: Duration,
     ) -> Result<T, TransportError> {
-        let broken = |fault: crate::model::Fault| TransportError::Failed(fault.to_string());
-        let question = codec::encode(question).map_err(broken)?;
+        let question = codec::encode(question).map_err(failed)?;
         let answer = self.transport.call(peer, lane, question.into(), timeout).await?;
-        codec::decode("peer's answer", &answer).map_err(broken)
+        codec::decode("peer's answer", &answer).map_err(failed)
     }
 
-    pub(crate) async fn ask(&self, leader: Peer, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
-        let question = Call::Ask { question, remaining_ms: millis(timeout) };
-        match self.call(leader, Lane::Control, &question, timeout).await {
+    /// As `call`. A call that was never sent counts as not proposed, and one whose answer was lost as unknown.
+    pub(crate) async fn call_leader<T: DeserializeOwned>(
+        &self,
+        leader: Peer,
+        lane: Lane,
+        call: &Call,
+        timeout: Duration,
+    ) -> Result<T, Failure> {
+        match self.call(leader, lane, call, timeout).await {
             Ok(answer) => answer,
             Err(TransportError::Unreachable(_)) => Err(no_leader()),
             Err(TransportError::Failed(_)) => {
                 Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown })
             }
         }
-    }
-
-    /// Who leads, as far as anybody can tell here: a leader counts only while it is heard, and this
-    /// member only while a quorum hears it.
-    pub(crate) fn known_leader(
-        &self,
-        leads: bool,
-        leader: Option<MemberId>,
-        quorum_age: Option<Duration>,
-    ) -> Option<MemberId> {
-        let counts =
-            if leads { quorum_age.is_some_and(|age| age <= self.heard.patience) } else { self.heard.is_recent() };
-        leader.filter(|_| counts)
     }
 }
 

@@ -287,9 +287,9 @@ impl NetSnapshot<Types> for Client {
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let stored = snapshot.snapshot.clone();
-        let what = (snapshot.meta, snapshot.snapshot);
         let exchange = async {
-            let offer = offer::offer(&*self.transport, self.peer(), Purpose::Install(vote), what, option.soft_ttl());
+            let offer =
+                offer::offer(&*self.transport, self.peer(), Purpose::Install(vote), snapshot, option.soft_ttl());
             let offer = offer.await.map_err(failed)?;
             // What broke off is sent on.
             if offer.offset == 0 && !self.has_renewed && stored.lacks_much() {

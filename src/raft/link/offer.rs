@@ -1,29 +1,28 @@
 //! A snapshot on its way to another member: it is told what there is, and says how much of that it has already.
 
-use crate::model::{Fault, codec};
-use crate::raft::protocol::message::{Head, Meta, Purpose};
-use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
+use crate::model::codec;
+use crate::raft::protocol::message::{Head, Purpose};
+use crate::raft::protocol::transport::{Answers, Lane, Peer, Transport, TransportError, failed};
+use crate::raft::protocol::types::Types;
 use crate::raft::snapshots::stored::Stored;
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::stream::{self, BoxStream};
+use futures_util::stream;
+use openraft::Snapshot;
+use openraft::alias::SnapshotOf;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::sync::oneshot;
-
-fn broken(fault: Fault) -> TransportError {
-    TransportError::Failed(fault.to_string())
-}
 
 /// Sends a snapshot of this member's store; gives the receiver's answer.
 pub(crate) async fn send<T: DeserializeOwned>(
     transport: &dyn Transport,
     peer: Peer,
     purpose: Purpose,
-    what: (Meta, Stored),
+    snapshot: SnapshotOf<Types, Stored>,
     timeout: Duration,
 ) -> Result<T, TransportError> {
-    offer(transport, peer, purpose, what, timeout).await?.send().await
+    offer(transport, peer, purpose, snapshot, timeout).await?.send().await
 }
 
 /// A snapshot that the receiver knows of.
@@ -35,11 +34,9 @@ pub(crate) struct Offer {
     answers: Answers,
 }
 
-type Answers = BoxStream<'static, Result<Bytes, TransportError>>;
-
 async fn next<T: DeserializeOwned>(answers: &mut Answers) -> Result<T, TransportError> {
     match answers.next().await {
-        Some(answer) => codec::decode("peer's answer", &answer?).map_err(broken),
+        Some(answer) => codec::decode("peer's answer", &answer?).map_err(failed),
         None => Err(TransportError::Failed("the peer ended the snapshot without an answer".into())),
     }
 }
@@ -49,13 +46,13 @@ pub(crate) async fn offer(
     transport: &dyn Transport,
     peer: Peer,
     purpose: Purpose,
-    (meta, stored): (Meta, Stored),
+    Snapshot { meta, snapshot: stored }: SnapshotOf<Types, Stored>,
     timeout: Duration,
 ) -> Result<Offer, TransportError> {
     let Some((digest, bytes)) = stored.digest() else {
         return Err(TransportError::Failed("there is no snapshot to send".into()));
     };
-    let head = codec::encode(&Head { purpose, meta, digest, bytes }).map_err(broken)?;
+    let head = codec::encode(&Head { purpose, meta, digest, bytes }).map_err(failed)?;
     let (tell, told) = oneshot::channel();
     let pieces = stream::once(told).flat_map(move |offset| match offset {
         Ok(offset) => stored.clone().pieces(offset),

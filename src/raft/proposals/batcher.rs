@@ -11,7 +11,8 @@ use crate::env::{Clock, TaskSet};
 use crate::model::{Command, Failure, Fault, Outcome, Proposal, Why, codec, limits};
 use crate::raft::proposals::answer::{Answer, Waiting, slot};
 use crate::raft::proposals::log_clock::LogClock;
-use crate::raft::proposals::queue::{Flight, Queue, Queued};
+use crate::raft::proposals::queue::{Flight, Queue};
+use crate::raft::proposals::turns::Queued;
 use crate::raft::protocol::message::Forwarded;
 use crate::raft::protocol::transport::{Peer, TransportError};
 use crate::raft::protocol::types::{Callback, LogBatch, Types};
@@ -127,7 +128,7 @@ impl Batcher {
 
     /// Proposes, and waits for the outcome at most `timeout` from now.
     pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Answer {
-        let mut waiting = self.queue_up(codec::encode(proposal)?.into(), timeout, (&proposal.command, false))?;
+        let mut waiting = self.queue_up(codec::encode(proposal)?.into(), timeout, &proposal.command, false)?;
         let pending = Pending::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {
             Ok(answer) => answer,
@@ -147,7 +148,8 @@ impl Batcher {
         &self,
         encoded: Bytes,
         timeout: Duration,
-        (command, forwarded): (&Command, bool),
+        command: &Command,
+        forwarded: bool,
     ) -> Result<Waiting, Failure> {
         let deadline = self.clock.monotonic().saturating_add(timeout);
         let (ticket, waiting) = slot();
@@ -163,7 +165,7 @@ impl Batcher {
         let queued = batch.into_iter().map(|item| {
             // Foreign bytes must not reach the log unread: there, what cannot be applied is a fault.
             let proposal = codec::decode::<Proposal>("forwarded proposal", &item.encoded)?;
-            self.queue_up(item.encoded, Duration::from_millis(item.remaining_ms), (&proposal.command, true))
+            self.queue_up(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
         });
         let queued: Vec<Result<Waiting, Failure>> = queued.collect();
         join_all(queued.into_iter().map(|queued| async move { queued?.await })).await

@@ -9,34 +9,16 @@
 //! Invariants: bounded; at most two batches in flight, and one that takes long; what is left at the end answers for
 //! itself.
 
-use crate::model::{NamespaceId, Why, limits};
-use crate::raft::proposals::answer::Ticket;
-use crate::raft::proposals::turns::Turns;
-use bytes::Bytes;
+use crate::model::{Why, limits};
+use crate::raft::proposals::turns::{Queued, Turns};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How often others are let run first. In turn of 0, 8, 16, 32 and 64, 16 and more took a sixth less processor time
 /// for a put of three members than 0, at 64 clients. Where nothing else runs, it is over in some ten microseconds.
 const GATHER_TURNS: usize = 16;
-
-#[derive(Debug)]
-pub(crate) struct Queued {
-    /// `codec::encode` of the proposal.
-    pub(crate) encoded: Bytes,
-    /// On the monotonic clock.
-    pub(crate) deadline: Duration,
-    pub(crate) ticket: Ticket,
-    /// It came from another member, so it is proposed here or not at all.
-    pub(crate) forwarded: bool,
-    /// Whose turn it takes.
-    pub(crate) namespace: NamespaceId,
-    /// It takes long to apply: others of its namespace wait until it is, and others go on.
-    pub(crate) is_long: bool,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
@@ -76,18 +58,17 @@ impl State {
         self.waiting.ready() < self.sizes[0].max(self.sizes[1])
     }
 
-    /// `None`: all that waits is to wait for what takes long.
-    fn cut(&mut self) -> Option<(Vec<Queued>, bool)> {
+    /// Takes the next batch, which is never empty. Returns `None` if everything has to wait for a long command.
+    fn cut(&mut self) -> Option<Vec<Queued>> {
         let items = self.waiting.take();
-        let is_long = items.first()?.is_long;
-        if is_long {
+        if items.first()?.is_long {
             self.is_long_in_flight = true;
         } else {
             self.sizes = [self.sizes[1], items.len()];
             self.batches_in_flight += 1;
             self.proposals_in_flight += items.len();
         }
-        Some((items, is_long))
+        Some(items)
     }
 
     fn has_landed(&self) -> bool {
@@ -124,9 +105,9 @@ impl Queue {
                 let is_ready = state.is_ready();
                 if is_ready
                     && (turns >= GATHER_TURNS || !state.is_small())
-                    && let Some((items, is_long)) = state.cut()
+                    && let Some(items) = state.cut()
                 {
-                    let flight = Flight { queue: self.clone(), proposals: items.len(), is_long };
+                    let flight = Flight { queue: self.clone(), proposals: items.len(), is_long: items[0].is_long };
                     return (items, flight);
                 }
                 is_ready
@@ -217,6 +198,7 @@ mod tests {
     use crate::model::{Failure, Outcome};
     use futures_util::FutureExt;
     use std::pin::pin;
+    use std::time::Duration;
 
     fn push(queue: &Queue, bytes: usize) -> Waiting {
         let (item, waiting) = queued(bytes);

@@ -4,14 +4,32 @@
 //! much, or what is large, waits for the turns of others, and never the other way round. What takes long to apply goes
 //! alone, and one at a time: its namespace rests until it is applied, and so does one whose next is as long.
 
-use super::queue::Queued;
+use super::answer::Ticket;
 use crate::model::{NamespaceId, limits};
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// What a turn is worth: some dozens of small proposals.
 const TURN_BYTES: i64 = 16 << 10;
 /// What a proposal costs besides its bytes.
 const PROPOSAL_BYTES: i64 = 256;
+
+/// A proposal that waits for its batch.
+#[derive(Debug)]
+pub(crate) struct Queued {
+    /// `codec::encode` of the proposal.
+    pub(crate) encoded: Bytes,
+    /// On the monotonic clock.
+    pub(crate) deadline: Duration,
+    pub(crate) ticket: Ticket,
+    /// It came from another member, so it is proposed here or not at all.
+    pub(crate) forwarded: bool,
+    /// The namespace whose turn it uses.
+    pub(crate) namespace: NamespaceId,
+    /// It takes long to apply. Its namespace waits until it is applied, while other namespaces go on.
+    pub(crate) is_long: bool,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Turns {
@@ -134,7 +152,6 @@ impl Turns {
 mod tests {
     use super::super::answer::slot;
     use super::*;
-    use std::time::Duration;
 
     fn push(turns: &mut Turns, namespace: NamespaceId, bytes: usize, count: usize) {
         for _ in 0..count {

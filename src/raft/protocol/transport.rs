@@ -26,14 +26,21 @@ pub enum TransportError {
     Failed(String),
 }
 
+/// The answers to a stream of requests.
+pub(crate) type Answers = BoxStream<'static, Result<Bytes, TransportError>>;
+
+pub(crate) fn failed(why: impl ToString) -> TransportError {
+    TransportError::Failed(why.to_string())
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub id: MemberId,
     pub member: Member,
 }
 
-/// Moves bytes between members. A request's bytes go to the peer's `Consensus::answer` or
-/// `Consensus::answer_stream`.
+/// Moves bytes between members. A request's bytes go to the peer's `Responder::answer` or
+/// `Responder::answer_stream`.
 pub trait Transport: Debug + Send + Sync + 'static {
     /// One request and its answer, within `timeout`.
     fn call(
@@ -52,7 +59,7 @@ pub trait Transport: Debug + Send + Sync + 'static {
         lane: Lane,
         requests: BoxStream<'static, Bytes>,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>>;
+    ) -> BoxFuture<'static, Result<Answers, TransportError>>;
 
     /// A leader has refused a call of this member, since it is none any more.
     fn was_removed(&self) -> bool {
@@ -81,7 +88,7 @@ impl Transport for NoPeers {
         _: Lane,
         _: BoxStream<'static, Bytes>,
         _: Duration,
-    ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
+    ) -> BoxFuture<'static, Result<Answers, TransportError>> {
         Box::pin(async move { Err(Self::unreachable(&peer)) })
     }
 }

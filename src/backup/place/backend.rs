@@ -1,0 +1,103 @@
+//! The client of a bucket or directory, and finding out which kind of write it supports.
+
+use super::{failure, http};
+use bytes::Bytes;
+use object_store::multipart::MultipartStore;
+use object_store::path::Path;
+use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The library repeats a request briefly. After that, the caller decides.
+pub(super) fn build_retry() -> RetryConfig {
+    RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() }
+}
+
+pub(super) struct Client {
+    pub(super) objects: Arc<dyn ObjectStore>,
+    /// `None` for a directory.
+    pub(super) uploads: Option<Arc<dyn MultipartStore>>,
+}
+
+impl Client {
+    pub(super) fn for_bucket(store: impl ObjectStore + MultipartStore) -> Self {
+        let store = Arc::new(store);
+        Self { objects: store.clone(), uploads: Some(store) }
+    }
+}
+
+/// One way to write an object without replacing another.
+pub(super) struct Writer {
+    store: Arc<dyn ObjectStore>,
+    /// Whether the store itself refuses to replace an object. Otherwise we look first.
+    is_conditional: bool,
+}
+
+impl Writer {
+    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        if self.is_conditional {
+            return self.store.put_opts(path, bytes.clone().into(), PutMode::Create.into()).await.map(drop);
+        }
+        match self.store.head(path).await {
+            Ok(_) => Err(Error::AlreadyExists { path: path.to_string(), source: "it exists".into() }),
+            Err(Error::NotFound { .. }) => self.store.put(path, bytes.clone().into()).await.map(drop),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+pub(super) struct Backend {
+    pub(super) client: Client,
+    /// The same bucket with the other choice about checksums. Some stores require them, and some refuse them.
+    pub(super) fallback: Option<Client>,
+    pub(super) uploads_by_fallback: AtomicBool,
+    /// The way in which the first write succeeded.
+    pub(super) writer: OnceLock<Writer>,
+    pub(super) host: Option<String>,
+    pub(super) directory: Option<PathBuf>,
+}
+
+impl Backend {
+    pub(super) fn new(client: Client, endpoint: &str) -> Self {
+        Self {
+            client,
+            fallback: None,
+            uploads_by_fallback: AtomicBool::new(false),
+            writer: OnceLock::new(),
+            host: http::find_host(endpoint),
+            directory: None,
+        }
+    }
+
+    /// The first write finds out what the store supports.
+    pub(super) async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        if let Some(writer) = self.writer.get() {
+            return writer.write(path, bytes).await;
+        }
+        match (self.find_writer(&self.client, path, bytes).await, &self.fallback) {
+            (Err(error), Some(fallback)) if failure::may_be_unsupported(&error) => {
+                self.find_writer(fallback, path, bytes).await?;
+                self.uploads_by_fallback.store(true, Ordering::Relaxed);
+                tracing::info!("the backup changes its use of checksums, because {}", failure::describe(&error));
+                Ok(())
+            }
+            (settled, _) => settled,
+        }
+    }
+
+    async fn find_writer(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+        let mut writer = Writer { store: client.objects.clone(), is_conditional: true };
+        match writer.write(path, bytes).await {
+            Err(error) if failure::may_be_unsupported(&error) => {
+                writer.is_conditional = false;
+                writer.write(path, bytes).await?;
+                tracing::info!("the backup does without conditional writes: {}", failure::describe(&error));
+            }
+            settled => settled?,
+        }
+        self.writer.get_or_init(|| writer);
+        Ok(())
+    }
+}

@@ -1,0 +1,53 @@
+//! Why a member does not start, or stops by itself.
+
+use super::identity;
+use crate::raft::StartError;
+use std::io;
+use std::time::Duration;
+use thiserror::Error;
+
+/// How long the log's committed tail may take to apply before start is called a failure.
+pub(super) const RECOVERY: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Error)]
+pub enum NodeError {
+    #[error(transparent)]
+    Identity(#[from] identity::IdentityError),
+    #[error("{0}")]
+    Log(#[from] crate::storage::wal::WalError),
+    #[error(transparent)]
+    Start(#[from] StartError),
+    #[error(transparent)]
+    Fault(#[from] crate::model::Fault),
+    #[error(
+        "the log is empty although this member had begun one: it is lost\nhint: restore the whole data directory, or start from a backup with `tenure snapshot restore`"
+    )]
+    LogLost,
+    #[error(
+        "this member was removed from its cluster\nhint: to bring this host back, give it an empty --data-dir and start it with --join"
+    )]
+    Removed,
+    #[error("what was logged before the start was not applied within {} s", RECOVERY.as_secs())]
+    NotRecovered,
+    #[error("{context}: {source}{hint}")]
+    Io { context: String, source: io::Error, hint: String },
+    #[error("{0}")]
+    Setting(String),
+}
+
+/// Wraps an I/O error. If it is an address in use, the hint names `flag` as the way to choose another.
+pub(super) fn io_error(context: String, flag: &'static str) -> impl FnOnce(io::Error) -> NodeError {
+    move |source| {
+        let in_use = source.kind() == io::ErrorKind::AddrInUse && !flag.is_empty();
+        let hint = if in_use {
+            format!("\nhint: another process listens there; choose {flag} HOST:PORT")
+        } else {
+            String::new()
+        };
+        NodeError::Io { context, source, hint }
+    }
+}
+
+pub(super) fn setting(problem: String) -> NodeError {
+    NodeError::Setting(problem)
+}

@@ -1,0 +1,289 @@
+//! The stages of a member's start, from binding its ports until Raft runs. `serve` calls them in the order of this
+//! file, which is also the order in which errors are found.
+
+use super::addresses::{self, Advertised};
+use super::asker::Asker;
+use super::certificates::PortTls;
+use super::config::{Checked, Forming};
+use super::error::{NodeError, RECOVERY, io_error, setting};
+use super::forming::{Formed, form};
+use super::identity::{DataDir, Identity};
+use super::monitor::Monitor;
+use super::peer_port::{PeerPort, Serving};
+use super::reception::{Pass, Reachable, Reception, RestoreState};
+use super::restore_mark::Mark;
+use super::secret::Secret;
+use super::signed::{self, Lookup};
+use super::stores::{self, Stores};
+use super::supervisor::Supervisor;
+use super::{audit, fatal, keys, lobby, restore_forming, wrong_cluster};
+use crate::backup::{Place, check_key_file};
+use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, give_way};
+use crate::machine;
+use crate::net::tls::{MemberKey, MemberTls};
+use crate::net::{Listener, Port};
+use crate::peer::{self, Door, PeerTransport, Settings};
+use crate::raft::{Consensus, DiskStall, Incarnation, Options, Parts};
+use crate::service::auth::jwt::OwnTokens;
+use crate::service::{Lessor, Watchers};
+use crate::storage::snapshot::SnapshotStore;
+use crate::telemetry::Metrics;
+use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
+use std::sync::Arc;
+
+pub(super) struct Ports {
+    pub(super) client: Listener,
+    pub(super) peer: PeerPort,
+    pub(super) monitor: Monitor,
+    /// The configuration with the client port's actual address.
+    pub(super) config: Checked,
+}
+
+/// This comes first, because a port in use is the most common mistake and nothing has to be undone for it.
+pub(super) async fn bind_ports(config: Checked) -> Result<Ports, NodeError> {
+    let address = config.listen_client;
+    let mut listener =
+        Listener::bind(address).await.map_err(io_error(format!("listen on {address}"), "--listen-client"))?;
+    for address in config.listen_client_too.clone() {
+        let both = listener.and(address, None).await;
+        listener = both.map_err(io_error(format!("listen on {address}"), "--listen-client"))?;
+    }
+    for (name, address) in &config.listen_namespace {
+        let both = listener.and(*address, Some(Port(name.as_str().into()))).await;
+        listener = both.map_err(io_error(format!("listen on {address} for {name}"), "--listen-namespace"))?;
+    }
+    let config = config.bound(listener.address());
+    Ok(Ports { client: listener, peer: PeerPort::bind(&config).await?, monitor: Monitor::bind(&config).await?, config })
+}
+
+/// What every later stage needs. It holds the lock on the data directory, so it must be dropped after all of them.
+pub(super) struct Node {
+    pub(super) config: Checked,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) entropy: Arc<dyn Entropy>,
+    pub(super) metrics: Metrics,
+    pub(super) tasks: TaskSet,
+    pub(super) disk: DiskStall,
+    data: Arc<DataDir>,
+}
+
+pub(super) fn open_data_dir(config: Checked, metrics: Metrics) -> Result<Node, NodeError> {
+    let data = Arc::new(DataDir::open(&config.data_dir)?);
+    let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+    // A disk that holds a write for longer than two election timeouts is too slow for a leader.
+    let disk = DiskStall::new(clock.clone(), config.election_timeout.max * 2, config.disk_stall_abort);
+    Ok(Node { config, clock, entropy: Arc::new(SystemEntropy), metrics, tasks: TaskSet::new(), disk, data })
+}
+
+/// The files and places that the settings name.
+pub(super) struct Files {
+    pub(super) tls: Option<PortTls>,
+    pub(super) audit_log: Option<audit::Output>,
+    pub(super) own_tokens: Option<Arc<OwnTokens>>,
+    pub(super) lookup: Option<Lookup>,
+    pub(super) backup_place: Option<Place>,
+}
+
+pub(super) async fn open_files(Node { config, clock, .. }: &Node) -> Result<Files, NodeError> {
+    let tls = PortTls::load(config, &config.data_dir, clock.clone())?;
+    let audit_log = config.audit.as_ref().map(|(target, _)| audit::Output::open(target.clone())).transpose();
+    let audit_log = audit_log.map_err(io_error("write the audit log".to_owned(), "--audit-log"))?;
+    let own_tokens = config.auth_token.as_ref().map(signed::own_tokens).transpose()?;
+    let lookup = config.oidc.clone().map(|oidc| Lookup::new(oidc, &config.data_dir, clock.clone())).transpose()?;
+    let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
+    let backup_place = backup_place.map_err(|error| setting(format!("--backup-to {error}")))?;
+    let key_file = config.backup.as_ref().and_then(|backup| backup.key_file.as_ref());
+    if let (Some(place), Some(file)) = (&backup_place, key_file) {
+        check_key_file(file, place).await.map_err(|error| setting(format!("--backup-key-file {error}")))?;
+    }
+    Ok(Files { tls, audit_log, own_tokens, lookup, backup_place })
+}
+
+/// What the data directory records about this member.
+pub(super) struct Records {
+    pub(super) mark: Option<Mark>,
+    pub(super) out_of_service: Option<String>,
+    pub(super) identity: Identity,
+}
+
+pub(super) fn read_records(Node { config, entropy, data, .. }: &Node) -> Result<Records, NodeError> {
+    Ok(Records {
+        mark: Mark::load(data)?,
+        out_of_service: wrong_cluster::load_reason(&config.data_dir, &config.forming)?,
+        identity: data.identity(&**entropy)?,
+    })
+}
+
+/// The means to call other members and to answer them.
+pub(super) struct Peers {
+    pub(super) port: Serving,
+    door: Door,
+    pub(super) reception: Reception,
+    pub(super) asker: Asker,
+    pub(super) tls: Option<PortTls>,
+    pub(super) key: Arc<MemberKey>,
+    /// A random number that tells this process from another one with a copy of its data directory.
+    session: u64,
+}
+
+pub(super) fn open_peer_port(
+    node: &Node,
+    port: PeerPort,
+    id: Identity,
+    mark: Option<Mark>,
+) -> Result<Peers, NodeError> {
+    let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
+    let key = keys::own(&config.data_dir)?;
+    let tls = PortTls::of_members(config, key.clone(), clock.clone())?;
+    let member_tls = match &tls {
+        Some(port) => MemberTls::by_authority(key.clone(), port.served()),
+        None => MemberTls::new(key.clone()).map_err(|error| setting(error.to_string()))?,
+    };
+    let is_by_authority = tls.is_some();
+    let settings =
+        Settings { tls: member_tls.clone(), election_max: config.election_timeout.max, metrics: metrics.peers.clone() };
+    let secret = config.cluster_secret_file.as_deref().map(Secret::read).transpose()?;
+    let asker = Asker {
+        settings,
+        clock: clock.clone(),
+        entropy: entropy.clone(),
+        secret: secret.clone(),
+        invitation: config.join_token.clone(),
+    };
+    let at = Reachable {
+        name: config.name.clone(),
+        peer_url: port.url(config, mark.as_ref().and_then(|mark| mark.voter_url(&config.name))),
+        client_url: config.advertise_client.clone(),
+    };
+    let adoptable = !matches!(config.forming, Forming::Alone);
+    let session = entropy.next_u64();
+    let pass = Pass { key: key.clone(), secret, is_by_authority, clock: clock.clone(), session };
+    let restore = RestoreState::new(mark, matches!(config.forming, Forming::Static(_)));
+    let reception = Reception::new(data.clone(), id, at, pass, adoptable, restore, tasks.clone());
+    let door = Door::new(reception.meeting(), member_tls.clone(), clock.clone(), metrics.peers.clone());
+    let port = port.serve(door.clone(), &member_tls);
+    Ok(Peers { port, door, reception, asker, tls, key, session })
+}
+
+/// This member's place in a cluster, with its opened log and snapshots.
+pub(super) struct Joined {
+    formed: Formed,
+    stores: Stores,
+    has_log: bool,
+}
+
+/// Waits until this member belongs to a cluster. Meanwhile `listener` only reports that the process is alive.
+pub(super) async fn meet_peers(
+    node: &Node,
+    peers: &Peers,
+    listener: &Listener,
+    supervisor: &Supervisor,
+) -> Result<Joined, NodeError> {
+    let Node { config, clock, metrics, tasks, disk, data, .. } = node;
+    let Peers { reception, asker, .. } = peers;
+    // This may change the log and the snapshots, so they are opened afterwards.
+    let settled = restore_forming::settle(&config.forming, reception, asker);
+    supervisor.patiently(lobby::beside(listener, tasks, settled)).await?;
+    let stores = stores::open(data, clock, metrics, disk)?;
+    let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
+    if reception.identity().bootstrapped && !has_log {
+        return Err(NodeError::LogLost);
+    }
+    let formed = form(&config.forming, has_log, reception, asker);
+    let formed = supervisor.patiently(lobby::beside(listener, tasks, formed)).await?;
+    Ok(Joined { formed, stores, has_log })
+}
+
+/// A running Raft, and what it publishes to.
+pub(super) struct Raft {
+    pub(super) consensus: Consensus,
+    pub(super) transport: PeerTransport,
+    pub(super) snapshots: SnapshotStore,
+    pub(super) lessor: Arc<Lessor>,
+    pub(super) hubs: Hubs,
+    pub(super) identity: Identity,
+    /// This start has founded a cluster of one.
+    pub(super) founds_alone: bool,
+}
+
+/// Starts Raft and lets the other members in. A member that is alone also waits until it has applied its log.
+pub(super) async fn start_raft(node: &Node, peers: &Peers, joined: Joined) -> Result<Raft, NodeError> {
+    let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
+    let Peers { port, door, reception, asker, key, session, .. } = peers;
+    let Joined { formed: Formed { identity, members }, stores, has_log } = joined;
+    let history = Arc::new(LateHistory::default());
+    let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
+    let lessor = Arc::new(Lessor::new(clock.clone()));
+    let snapshots = stores.snapshots.clone();
+    let transport = PeerTransport::new(asker.settings.clone(), clock.clone(), entropy.clone());
+    let me = peer::Identity {
+        cluster_id: identity.cluster_id,
+        node_id: identity.node_id,
+        incarnation: identity.incarnation.into(),
+    };
+    let parts = Parts {
+        wal: stores.wal,
+        recovered: stores.recovered,
+        snapshots: stores.snapshots,
+        new_store: stores.new_store,
+        machine: machine::Options {
+            value_cache_bytes: config.value_cache_bytes,
+            give_way,
+            ..machine::Options::default()
+        },
+        transport: Arc::new(transport.clone()),
+        publisher: Arc::new(Watchers { hubs: hubs.clone(), lessor: lessor.clone() }),
+        clock: clock.clone(),
+        metrics: metrics.clone(),
+        tasks: tasks.clone(),
+        fatal: fatal::handler(),
+    };
+    let consensus = Consensus::start(raft_options(node, &identity), parts).await?;
+    port.must_serve(&consensus)?;
+    asker.refuse_copy(&consensus, identity.node_id, *session).await?;
+    let met = keys::Met::load(&config.data_dir)?;
+    transport.identify(me, met.introduction());
+    history.set(consensus.reader());
+    tasks.spawn("watch hub", hubs.root().clone().run());
+    let founds_alone = members.as_ref().is_some_and(|members| members.len() == 1);
+    if let Some(members) = members.filter(|_| !has_log) {
+        consensus.membership().bootstrap(members).await?;
+    }
+    door.open(me, met.acquaintances(), Arc::new(consensus.clone()));
+    reception.open(consensus.clone());
+    let advertised = Advertised::new(config, reception.card());
+    let announced = addresses::announce(consensus.clone(), identity.clone(), advertised, asker.clone());
+    tasks.spawn_until_stop("own addresses", announced);
+    let own = Incarnation::of_key(key.hash());
+    tasks.spawn_until_stop("own key", keys::announce(consensus.clone(), identity.node_id, own));
+    tasks.spawn_until_stop("identity", note_begun(consensus.clone(), data.clone(), identity.clone(), tasks.clone()));
+    // With other members, recovery needs a leader, so the start goes on and this member reports that it is not ready.
+    if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY).await {
+        return Err(NodeError::NotRecovered);
+    }
+    Ok(Raft { consensus, transport, snapshots, lessor, hubs, identity, founds_alone })
+}
+
+fn raft_options(Node { config, disk, .. }: &Node, identity: &Identity) -> Options {
+    Options {
+        cluster_id: identity.cluster_id,
+        heartbeat: config.heartbeat,
+        election_min: config.election_timeout.min,
+        election_max: config.election_timeout.max,
+        snapshot_log_bytes: config.snapshot_bytes,
+        disk: Some(disk.clone()),
+        ..Options::new(identity.node_id)
+    }
+}
+
+/// Records in the identity that there is a log. It waits for an entry to be applied, which proves it durable.
+async fn note_begun(consensus: Consensus, data: Arc<DataDir>, identity: Identity, tasks: TaskSet) {
+    let mut progress = consensus.reads().watch_applied();
+    if identity.bootstrapped || progress.wait_for(|progress| progress.applied.is_some()).await.is_err() {
+        return;
+    }
+    let saved = tasks.blocking(move || data.save(&Identity { bootstrapped: true, ..identity })).await;
+    if let Some(Err(error)) = saved {
+        tracing::warn!(%error, "the identity could not be updated, the next start tries again");
+    }
+}

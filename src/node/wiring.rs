@@ -1,0 +1,212 @@
+//! The last stages of a member's start, none of which can fail: the service, the background tasks, and the API's state.
+
+use super::config::Backup;
+use super::signed::Lookup;
+use super::start::{Files, Node, Peers, Raft};
+use super::{audit, backups, chronicle, disk_watch, facts, reload, restore_forming, wrong_cluster};
+use crate::api;
+use crate::backup::{Place, Shipper};
+use crate::env::TaskSet;
+use crate::raft::Consensus;
+use crate::service::audit::Audit;
+use crate::service::replicated::{self, Replicated};
+use crate::service::{self, Service, auth, compactor, lessor};
+use crate::telemetry::certificates::CertificateEnds;
+use crate::telemetry::grpc::GrpcMetrics;
+use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+
+pub(super) struct Services {
+    service: Service,
+    audit: Audit,
+}
+
+pub(super) fn start_service(
+    node: &Node,
+    files: &Files,
+    peers: &Peers,
+    raft: &Raft,
+    out_of_service: Option<String>,
+) -> Services {
+    let Node { config, clock, entropy, metrics, tasks, .. } = node;
+    let Raft { consensus, snapshots, lessor, hubs, identity, .. } = raft;
+    let member =
+        service::Member { cluster_id: identity.cluster_id, id: identity.node_id, name: config.name.as_str().into() };
+    let audit = match &config.audit {
+        Some((_, options)) => Audit::new(options.clone(), member.name.clone(), clock.clone(), metrics.clone()),
+        None => Audit::default(),
+    };
+    let service = Service::new(
+        service::Parts {
+            consensus: consensus.clone(),
+            snapshots: snapshots.clone(),
+            hubs: hubs.clone(),
+            clock: clock.clone(),
+            entropy: entropy.clone(),
+            lessor: lessor.clone(),
+            tasks: tasks.clone(),
+            metrics: metrics.clone(),
+            key: peers.key.clone(),
+            audit: audit.clone(),
+        },
+        service::Options {
+            member,
+            admission_bytes: config.admission_bytes,
+            token_ttl: config.auth_token_ttl,
+            signed: auth::Signed {
+                own: files.own_tokens.clone(),
+                provider: files.lookup.as_ref().map(Lookup::provider),
+            },
+        },
+    );
+    service.set_password_policy(config.password_policy());
+    service.set_namespace_ports(config.listen_namespace.clone());
+    if let Some(reason) = out_of_service {
+        service.take_out_of_service(reason);
+    }
+    Services { service, audit }
+}
+
+/// The handles on the background tasks that `serve` needs.
+pub(super) struct Background {
+    /// Cancelled to cut off all clients, if this store turns out to be in the wrong cluster.
+    pub(super) disconnect: CancellationToken,
+    /// Runs the audit log. It stops last, so that it records what the other tasks do as they end.
+    pub(super) auditing: TaskSet,
+    pub(super) reload: reload::Parts,
+}
+
+pub(super) fn start_background_tasks(
+    node: &Node,
+    files: Files,
+    peers: &mut Peers,
+    raft: &Raft,
+    services: Services,
+    logs: LogControl,
+) -> Background {
+    let Node { config, metrics, tasks, disk, .. } = node;
+    let Peers { reception, asker, .. } = peers;
+    let Raft { consensus, identity, .. } = raft;
+    let Services { service, audit } = services;
+    let disconnect = CancellationToken::new();
+    let guard = wrong_cluster::Guard {
+        reception: reception.clone(),
+        consensus: consensus.clone(),
+        service: service.clone(),
+        tasks: tasks.clone(),
+        data_dir: config.data_dir.clone(),
+        was_founded_alone_now: raft.founds_alone,
+        disconnect: disconnect.clone(),
+    };
+    tasks.spawn_until_stop("wrong cluster", guard.run());
+    let visits = wrong_cluster::visit_silent_members(consensus.clone(), asker.clone(), identity.cluster_id);
+    tasks.spawn_until_stop("silent members", visits);
+    let (settings, in_effect) = watch::channel(config.clone());
+    let auto_compact = watch::channel(reload::auto_compact(config)).0;
+    tasks.spawn_until_stop("tokens", auth::run(service.clone()));
+    let wanted = in_effect.clone();
+    let wanted = move || {
+        let settings = wanted.borrow();
+        let value_bytes_max = u64::try_from(settings.max_request_bytes).unwrap_or(u64::MAX);
+        Replicated { quota_bytes: settings.quota_bytes, value_bytes_max }
+    };
+    tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
+    tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
+    let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
+    tasks.spawn_until_stop("disk watch", watch);
+    tasks.spawn_until_stop("disk room", service::disk_room::run(service.clone()));
+    let (auditing, reopen) = (TaskSet::new(), Arc::new(Notify::new()));
+    if let Some(output) = files.audit_log {
+        auditing.spawn("audit log", audit::run(audit.clone(), output, reopen.clone(), auditing.clone()));
+    }
+    if let Some(lookup) = files.lookup {
+        tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
+    }
+    if let (Some(place), Some(backup)) = (files.backup_place, config.backup.clone()) {
+        tasks.spawn_until_stop("backup", build_shipper(node, raft, service.clone(), place, backup).run());
+    }
+    let split_watch =
+        restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
+    tasks.spawn_until_stop("split watch", split_watch);
+    let told = chronicle::run(consensus.clone(), service.clone(), config.election_timeout.max);
+    tasks.spawn_until_stop("chronicle", told);
+    tasks.spawn_until_stop("lessor", lessor::run(raft.lessor.clone(), consensus.clone(), metrics.clone(), audit));
+    let mut rereads = vec![reopen];
+    for port in [files.tls, peers.tls.take()].into_iter().flatten() {
+        let now = Arc::new(Notify::new());
+        tasks.spawn_until_stop("certificates", port.keep(service.clone(), tasks.clone(), now.clone()));
+        rereads.push(now);
+    }
+    let shown = watch::channel(reload::shown(config)).0;
+    let reload = reload::Parts { settings, auto_compact, shown, logs, service, disk: disk.clone(), files: rereads };
+    Background { disconnect, auditing, reload }
+}
+
+fn build_shipper(node: &Node, raft: &Raft, service: Service, place: Place, backup: Backup) -> Shipper {
+    Shipper {
+        place,
+        key_file: backup.key_file,
+        cluster_id: raft.identity.cluster_id,
+        retention: backup.retention,
+        scratch: node.config.data_dir.join(backups::SCRATCH),
+        consensus: raft.consensus.clone(),
+        snapshots: raft.snapshots.clone(),
+        clock: node.clock.clone(),
+        metrics: node.metrics.clone(),
+        tasks: node.tasks.clone(),
+        told: Arc::new(move |trouble| service.note_backup(trouble)),
+    }
+}
+
+pub(super) fn build_api_state(
+    node: &Node,
+    consensus: &Consensus,
+    reload: &reload::Parts,
+    mut registry: Registry,
+    listen: SocketAddr,
+) -> api::State {
+    let config = &node.config;
+    let http = HttpMetrics::new(&mut registry, &api::operation_ids());
+    let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
+    register_collectors(node, &mut registry, &reload.service, consensus);
+    let options = api::Options {
+        listen,
+        cors_origins: config.cors_origin.clone(),
+        request_bytes_max: config.max_request_bytes,
+        client_naming: config.client_naming,
+        namespace_domain: config.namespace_domain.clone(),
+        etcd: api::EtcdOptions {
+            progress_every: config.watch_progress_notify_interval,
+            leader_patience: config.election_timeout.max * 3,
+        },
+        config: reload.shown.subscribe(),
+    };
+    let (service, logs) = (reload.service.clone(), reload.logs.clone());
+    let (clock, entropy, tasks) = (node.clock.clone(), node.entropy.clone(), node.tasks.clone());
+    api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
+}
+
+fn register_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
+    let Node { config, metrics, .. } = node;
+    telemetry::process::register(registry);
+    let serving = service.clone();
+    telemetry::certificates::register(registry, move || {
+        let ends = serving.certificates().ends;
+        let first = |usage| {
+            let of_usage = ends.iter().filter(|certificate| certificate.usage == usage);
+            of_usage.filter_map(|certificate| u64::try_from(certificate.ends).ok()).min().unwrap_or_default()
+        };
+        CertificateEnds { server: first("server"), client_authorities: first("client-ca"), peer: first("peer") }
+    });
+    let lagging = service.clone();
+    telemetry::watch::register(registry, move || lagging.watch_lag());
+    let (known, others) = (service.clone(), consensus.clone());
+    let facts = move || facts::of(&known, &others);
+    telemetry::member::register(registry, metrics.peers.clone(), facts.clone());
+    if config.etcd_metrics {
+        telemetry::etcd::register(registry, metrics, service.header().member_id, facts);
+    }
+}

@@ -1,0 +1,217 @@
+//! Compares the members' states while they serve, and repairs a member that has diverged, without a restart.
+//!
+//! Every member records the hash of its state at each entry that it applies. From time to time the leader picks an
+//! entry and asks all members for their hash there. The hash of a majority of the voters is the right one. Without
+//! such a majority, writes are refused until there is one or an operator decides.
+//!
+//! An outvoted member stops serving and applying. It asks a sound peer for a snapshot that reaches at least as far,
+//! applies its own log up to exactly the snapshot's entry, and replaces its state there. It keeps its log, vote and
+//! identity, which were never in doubt.
+//!
+//! Invariants: hashes are compared at one log position only, and an unknown hash is no vote. An outvoted member serves
+//! nothing until a comparison confirms its new state, even across a restart. Its snapshots after the last agreed entry
+//! are discarded once the peer's is on its disk.
+
+use crate::model::{Failure, Fault, LogPosition, Why};
+use crate::raft::handle::leadership::Leadership;
+use crate::raft::handle::replica::Replica;
+use crate::raft::handle::roster::Roster;
+use crate::raft::link::agreement::{Standing, judge};
+use crate::raft::link::{millis, offer};
+use crate::raft::protocol::message::{Call, Purpose, Verdict};
+use crate::raft::protocol::transport::{Lane, Peer};
+use crate::raft::protocol::types::MemberId;
+use crate::storage::snapshot::VerifiedImport;
+use futures_util::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+
+const COMPARE_EVERY: Duration = Duration::from_secs(2);
+/// How long a member may take to apply the entry that it is asked about.
+const ANSWER: Duration = Duration::from_secs(1);
+/// The pause after a failed repair.
+const ASK_PAUSE: Duration = Duration::from_secs(1);
+/// The time for writing, sending, checking and loading a peer's snapshot. After that it is requested again.
+const IMAGE: Duration = Duration::from_secs(600);
+
+/// Detects and repairs divergence of this member's state.
+#[derive(Debug)]
+pub struct Integrity {
+    pub(super) replica: Arc<Replica>,
+    pub(super) roster: Arc<Roster>,
+    pub(super) leadership: Arc<Leadership>,
+}
+
+impl Integrity {
+    /// What the comparisons have found about this member's state.
+    #[must_use]
+    pub fn standing(&self) -> Standing {
+        self.replica.link.agreement.standing()
+    }
+
+    /// The hash of the state at `at`. Returns `None` if that entry is too old, or is not applied in time.
+    pub(super) async fn wait_for_hash(&self, at: LogPosition) -> Option<u128> {
+        let mut progress = self.replica.link.applier.watch();
+        tokio::time::timeout(ANSWER, progress.wait_for(|progress| progress.covers(at.index))).await.ok()?.ok()?;
+        self.replica.link.applier.marks().at(at)
+    }
+
+    pub(super) fn accept_verdict(&self, verdict: &Verdict) {
+        self.replica.link.agreement.take(verdict);
+        let metrics = &self.replica.metrics;
+        metrics.state_agreed_index.set(i64::try_from(self.replica.link.agreement.known().agreed).unwrap_or(i64::MAX));
+        metrics.corrupt.set(i64::from(self.standing() != Standing::Sound));
+    }
+
+    /// Compares the states periodically while this member leads.
+    pub(super) async fn compare_states(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(COMPARE_EVERY).await;
+            if self.replica.link.leads() {
+                self.compare_once().await;
+            }
+        }
+    }
+
+    async fn compare_once(&self) {
+        let (link, own) = (&self.replica.link, self.replica.link.id);
+        let Some((at, hash)) = link.applier.marks().newest() else { return };
+        let voters = self.roster.voters();
+        let mut others = self.roster.list();
+        others.remove(&own);
+        let asked = others.iter().map(|(&id, member)| {
+            let peer = Peer { id, member: member.clone() };
+            async move {
+                let question = Call::StateHash(at);
+                let asked = link.call(peer, Lane::Control, &question, 2 * ANSWER);
+                Some((id, asked.await.ok().flatten()?))
+            }
+        });
+        let answers: Vec<Option<(MemberId, u128)>> = join_all(asked).await;
+        let hashes = answers.into_iter().flatten().chain([(own, hash)]).collect();
+        self.replica.metrics.state_comparisons.inc();
+        let told = judge(at.index, &voters, &hashes).into_iter().map(|(id, verdict)| {
+            let member = others.get(&id).cloned();
+            async move {
+                match member {
+                    // An unreachable member is told after the next comparison.
+                    Some(member) => {
+                        drop(link.call::<()>(Peer { id, member }, Lane::Control, &Call::Verdict(verdict), ANSWER).await)
+                    }
+                    None => self.accept_verdict(&verdict),
+                }
+            }
+        });
+        join_all(told).await;
+    }
+
+    /// Rebuilds this member's state whenever it is outvoted.
+    pub(super) async fn repair(self: Arc<Self>) {
+        let mut standing = self.replica.link.agreement.watch();
+        loop {
+            let now = *standing.borrow_and_update();
+            match now {
+                Standing::Outvoted => {
+                    if let Err(why) = self.rebuild().await {
+                        tracing::warn!("this member's state is not rebuilt yet: {why}");
+                        tokio::time::sleep(ASK_PAUSE).await;
+                    }
+                    continue;
+                }
+                Standing::Sound => self.replica.snapshots.suspect(false).await,
+                Standing::Undecided | Standing::Rebuilt => {}
+            }
+            if standing.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn rebuild(&self) -> Result<(), String> {
+        let link = &self.replica.link;
+        self.replica.snapshots.suspect(true).await;
+        if link.leads() {
+            self.leadership.transfer().await;
+            if link.leads() {
+                return Err("no other voter takes the lead from it".to_owned());
+            }
+        }
+        let at_least = link.applier.hold();
+        let mut problems = Vec::new();
+        let known = link.agreement.known();
+        for id in known.sound.into_iter().filter(|id| *id != link.id) {
+            let Some(member) = self.roster.get(id) else { continue };
+            let name = member.name.clone();
+            let call = Call::SendImage { to: link.id, at_least, remaining_ms: millis(IMAGE) };
+            let asked = link.call(Peer { id, member }, Lane::Snapshot, &call, IMAGE).await;
+            match asked {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err::<(), Failure>(failure)) => problems.push(format!("{name}: {failure}")),
+                Err(error) => problems.push(format!("{name}: {error}")),
+            }
+        }
+        Err(problems.join("; "))
+    }
+
+    /// Sends an outvoted member a snapshot that reaches at least entry `at_least`.
+    pub(super) async fn send_image(&self, to: MemberId, at_least: u64, within: Duration) -> Result<(), Failure> {
+        if self.standing() != Standing::Sound {
+            return Err(Failure::not_proposed(Why::Diverged));
+        }
+        let Some(member) = self.roster.get(to) else {
+            return Err(Failure::Fault(format!("there is no member {to:x}")));
+        };
+        let link = &self.replica.link;
+        let sending = async {
+            link.applied(at_least).await?;
+            self.replica.snapshots.now(&link.raft, &link.applier, within).await?;
+            let Some(snapshot) = self.replica.snapshots.current() else {
+                return Err(Failure::not_proposed(Why::NotReady));
+            };
+            let peer = Peer { id: to, member };
+            let sent = offer::send::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
+            sent.map_err(|error| Failure::Fault(error.to_string()))
+        };
+        tokio::time::timeout(within, sending).await.unwrap_or(Err(Failure::not_proposed(Why::Timeout)))
+    }
+
+    /// Replaces this member's state with a sound peer's.
+    pub(super) async fn install_image(&self, import: Box<VerifiedImport>) -> Result<(), Fault> {
+        let (applier, snapshots) = (self.replica.link.applier.clone(), self.replica.snapshots.clone());
+        let at = import.summary().meta.last;
+        let loading = snapshots.clone();
+        let (restored, local, import) = snapshots
+            .blocking(move || {
+                let (restored, local) =
+                    loading.restore(import.summary().clone(), import.read()?, loading.new_store()?)?;
+                Ok((restored, local, import))
+            })
+            .await?;
+        applier.allow_up_to(at.index);
+        let mut progress = applier.watch();
+        if progress.wait_for(|progress| progress.covers(at.index)).await.is_err() {
+            return Err(Fault::Invariant("this member is ending".into()));
+        }
+        applier.all_back().await;
+        let agreed = self.replica.link.agreement.known().agreed;
+        let publishing = snapshots.clone();
+        let replaced = snapshots
+            .blocking(move || {
+                if !applier.replace_at(at, restored) {
+                    return Ok(false);
+                }
+                import.publish()?;
+                publishing.store().discard(|id| id.index > agreed && id.index != at.index)?;
+                publishing.published(local);
+                applier.allow_all();
+                Ok(true)
+            })
+            .await?;
+        if !replaced {
+            return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
+        }
+        tracing::info!(at = at.index, agreed, "this member has a peer's state now");
+        self.replica.link.agreement.rebuilt();
+        Ok(())
+    }
+}

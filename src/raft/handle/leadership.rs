@@ -1,0 +1,216 @@
+//! Who leads, and handing leadership over: to a named voter, or to the one that is most up to date.
+
+use crate::model::{Failure, Fault, Why};
+use crate::raft::handle::replica::Replica;
+use crate::raft::handle::roster::Roster;
+use crate::raft::link::heirs::Passed;
+use crate::raft::link::quorum_age;
+use crate::raft::protocol::types::{LogId, MemberId};
+use crate::storage::Fatal;
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The pause before a member that declined to lead is asked again.
+const ASK_PAUSE: Duration = Duration::from_millis(20);
+/// How many voters `transfer` asks, one after the other.
+const CANDIDATES_MAX: usize = 2;
+/// How many of the longest election timeouts it may take until a leader is known again.
+const SETTLE: u32 = 3;
+/// How often `wait_until_leaderless` looks for a leader within the longest election timeout.
+const LEADERLESS_POLLS: u32 = 8;
+
+/// A leader's name, as of one membership entry.
+#[derive(Debug)]
+struct NamedLeader {
+    id: MemberId,
+    membership: Option<LogId>,
+    name: Arc<str>,
+}
+
+/// Tells who leads, and transfers leadership away from this member.
+#[derive(Debug)]
+pub struct Leadership {
+    replica: Arc<Replica>,
+    roster: Arc<Roster>,
+    leading: watch::Receiver<Option<u64>>,
+    /// Cached, because every answer carries it.
+    leader_name: Mutex<Option<NamedLeader>>,
+    /// This member declines all further transfers.
+    resigned: AtomicBool,
+    /// A leader has transferred to this member since the last `take_offer`.
+    offered: AtomicBool,
+}
+
+impl Leadership {
+    pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leading: watch::Receiver<Option<u64>>) -> Self {
+        Self { replica, roster, leading, leader_name: Mutex::new(None), resigned: false.into(), offered: false.into() }
+    }
+
+    /// Follows the term in which this member leads. The value is `None` while it does not lead.
+    #[must_use]
+    pub fn watch_term(&self) -> watch::Receiver<Option<u64>> {
+        self.leading.clone()
+    }
+
+    /// The part of `Consensus::state` that every answer carries.
+    #[must_use]
+    pub fn term_and_leader(&self) -> (u64, Option<MemberId>) {
+        let (link, server) = (&self.replica.link, self.replica.link.server.borrow_watched());
+        let counts = |leader: &MemberId| *leader != link.id || !link.unheard.load(Ordering::Relaxed);
+        (server.vote.leader_id.term, server.current_leader.filter(counts))
+    }
+
+    /// The leader's name, if it is another member and was heard from recently.
+    #[must_use]
+    pub fn name(&self) -> Option<Arc<str>> {
+        let server = self.replica.link.server.borrow_watched();
+        let leader = server.current_leader.filter(|_| self.replica.link.heard.is_recent())?;
+        let membership = *server.membership_config.log_id();
+        let mut known = self.leader_name.lock();
+        if let Some(known) = &*known
+            && (known.id, known.membership) == (leader, membership)
+        {
+            return Some(Arc::clone(&known.name));
+        }
+        let name: Arc<str> = server.membership_config.membership().get_node(&leader)?.name.as_str().into();
+        *known = Some(NamedLeader { id: leader, membership, name: Arc::clone(&name) });
+        Some(name)
+    }
+
+    /// Waits until this member has known no leader for an election timeout. Requests that need one may then wait long.
+    pub async fn wait_until_leaderless(&self) {
+        let (clock, patience) = (&self.replica.link.heard.clock, self.replica.options.election_max);
+        let mut known = clock.monotonic();
+        loop {
+            let now = clock.monotonic();
+            if self.replica.state().leader.is_some() {
+                known = now;
+            }
+            if now.saturating_sub(known) >= patience {
+                return;
+            }
+            tokio::time::sleep(patience / LEADERLESS_POLLS).await;
+        }
+    }
+
+    pub(super) fn note_offer(&self) {
+        self.offered.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a leader has transferred leadership to this member since the last call.
+    #[must_use]
+    pub fn take_offer(&self) -> bool {
+        self.offered.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether this member would accept a transfer.
+    pub(super) fn is_willing(&self) -> bool {
+        !self.resigned.load(Ordering::SeqCst) && self.replica.ensure_ready().is_ok()
+    }
+
+    /// As `transfer`, and declines all later transfers to this member.
+    pub async fn resign(&self) {
+        self.resigned.store(true, Ordering::SeqCst);
+        self.transfer().await;
+    }
+
+    /// Transfers leadership to the most up-to-date voter, if this member leads and a voter can take over.
+    pub async fn transfer(&self) {
+        let (link, options) = (&self.replica.link, &self.replica.options);
+        let mut asked = None;
+        for heir in link.heirs().into_iter().take(CANDIDATES_MAX) {
+            let name = self.display_name(heir);
+            match link.pass_to(heir, options.election_max).await {
+                Passed::Taken => return,
+                Passed::NotTaken => {
+                    tracing::warn!(heir = name, "the lead was offered and not taken");
+                    asked = Some(heir);
+                }
+                Passed::Declined => tracing::info!(heir = name, "this voter cannot be reached or would not lead"),
+            }
+        }
+        if let Some(heir) = asked {
+            link.take_back(heir).await;
+        }
+    }
+
+    /// Transfers leadership to `to`.
+    ///
+    /// # Errors
+    /// A timeout if `to` did not take over. Then this member leads, or one that was elected meanwhile.
+    pub(super) async fn transfer_to(&self, to: MemberId, timeout: Duration) -> Result<MemberId, Failure> {
+        let (link, options, clock) = (&self.replica.link, &self.replica.options, self.replica.clock());
+        let (term, began) = (link.term(), clock.monotonic());
+        loop {
+            match link.pass_to(to, options.election_max).await {
+                Passed::Taken => break,
+                Passed::NotTaken => {
+                    tracing::warn!(to = self.display_name(to), "the lead was offered and not taken: it is taken back");
+                    link.take_back(to).await;
+                    break;
+                }
+                Passed::Declined if clock.monotonic().saturating_sub(began) < options.election_max => {
+                    tokio::time::sleep(ASK_PAUSE).await;
+                }
+                Passed::Declined => return Err(Failure::not_proposed(Why::Timeout)),
+            }
+        }
+        match link.elected_after(term, timeout.min(options.election_max * SETTLE)).await {
+            Some(leader) if leader == to => Ok(to),
+            _ => Err(Failure::not_proposed(Why::Timeout)),
+        }
+    }
+
+    fn display_name(&self, id: MemberId) -> String {
+        self.roster.get(id).map_or_else(|| format!("{id:x}"), |member| member.name)
+    }
+}
+
+/// Publishes the term in which this member leads, keeps the leadership metrics, and ends the process if Raft ends
+/// before shutdown.
+pub(super) async fn observe(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
+    let (link, metrics) = (&replica.link, &replica.metrics);
+    let mut server = link.raft.server_metrics();
+    let (mut known, mut leads_since) = (None, None);
+    let mut looks = tokio::time::interval(replica.options.heartbeat);
+    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        let (leader, leads, term) = {
+            let server = server.borrow_watched();
+            (server.current_leader, server.state == ServerState::Leader, server.vote.leader_id().term)
+        };
+        let term = leads.then_some(term);
+        lead.send_if_modified(|leading| std::mem::replace(leading, term) != term);
+        let now = link.heard.clock.monotonic();
+        leads_since = if leads { leads_since.or(Some(now)) } else { None };
+        let heard = match leads_since {
+            // A leader that was just elected has not heard from a quorum yet.
+            Some(since) => {
+                let age = quorum_age(&link.raft.metrics().borrow_watched());
+                age.unwrap_or(now.saturating_sub(since)) <= link.heard.patience
+            }
+            None => link.heard.is_recent(),
+        };
+        link.unheard.store(leads && !heard, Ordering::Relaxed);
+        metrics.has_leader.set(i64::from(leader.is_some() && heard));
+        metrics.is_leader.set(i64::from(leads && heard));
+        if leader.is_some() && leader != known {
+            metrics.leader_changes.inc();
+            known = leader;
+        }
+        tokio::select! {
+            changed = server.changed() => if changed.is_err() { break },
+            _ = looks.tick() => {}
+        }
+    }
+    if !replica.is_ending() {
+        let why = link.raft.metrics().borrow_watched().running_state.clone();
+        let why = why.map_or_else(|error| error.to_string(), |()| "for no known reason".into());
+        fatal(&Fault::Invariant(format!("raft has ended: {why}")));
+    }
+}

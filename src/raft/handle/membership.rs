@@ -1,0 +1,405 @@
+//! Membership changes. Any member can ask for one, and the leader makes them one at a time.
+//!
+//! Invariants: new members start as learners; a name stands for one member and an id is never used twice; no change
+//! leaves fewer than a majority of the voters reachable, unless it is forced.
+
+use crate::model::{Failure, Fault, Outcome, Rejection, Why};
+use crate::raft::handle::leadership::Leadership;
+use crate::raft::handle::replica::{Replica, retry_until_leader};
+use crate::raft::handle::roster::{IN_REACH, Roster};
+use crate::raft::link::millis;
+use crate::raft::proposals::batcher::Route;
+use crate::raft::protocol::incarnation::Incarnation;
+use crate::raft::protocol::message::{About, Call, Change, MemberState};
+use crate::raft::protocol::transport::{Lane, Peer};
+use crate::raft::protocol::types::{Member, MemberId, Types};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
+use openraft::{ChangeMembers, RaftMetrics, ServerState};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause before a change that reached no leader is sent again.
+const ASK_PAUSE: Duration = Duration::from_millis(20);
+/// How often a change looks at the members that it waits for.
+const POLL: Duration = Duration::from_millis(50);
+const RECONCILE_EVERY: Duration = Duration::from_secs(1);
+/// How many entries a learner may lag behind and still be promoted automatically.
+const LAG_MAX: u64 = 1_000;
+
+fn settled_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Failure> {
+    match metrics.membership_config.membership().get_joint_config().as_slice() {
+        [voters] => Ok(voters.clone()),
+        _ => Err(Rejection::ChangeInProgress.into()),
+    }
+}
+
+/// Whether `url` means all of a host's addresses, at the port of `known`.
+fn is_wildcard_for(url: &str, known: &str) -> bool {
+    let address = url.split_once("://").and_then(|(_, address)| address.parse::<SocketAddr>().ok());
+    address.is_some_and(|address| address.ip().is_unspecified() && known.ends_with(&format!(":{}", address.port())))
+}
+
+fn behind(lag_entries: u64, reachable: bool) -> Failure {
+    Rejection::LearnerBehind { lag_entries, reachable }.into()
+}
+
+fn not_found(id: MemberId) -> Failure {
+    Rejection::MemberNotFound(format!("{id:x}")).into()
+}
+
+/// Changes the set of members.
+#[derive(Debug)]
+pub struct Membership {
+    replica: Arc<Replica>,
+    roster: Arc<Roster>,
+    leadership: Arc<Leadership>,
+    /// Held while this member makes a change.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Membership {
+    pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leadership: Arc<Leadership>) -> Self {
+        Self { replica, roster, leadership, changing: tokio::sync::Mutex::new(()) }
+    }
+
+    /// Makes `members`, which include this one, the voters of a new cluster. Only the founder calls it, once, while its
+    /// data directory is fresh.
+    ///
+    /// # Errors
+    /// A fault if there is a log already.
+    pub async fn bootstrap(&self, members: BTreeMap<MemberId, Member>) -> Result<(), Fault> {
+        match self.replica.link.raft.initialize(members).await {
+            Ok(()) => Ok(()),
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
+                Err(Fault::Invariant("this member has a log already: it must not begin a new cluster".into()))
+            }
+            Err(error) => Err(Fault::Invariant(format!("bootstrap: {error}"))),
+        }
+    }
+
+    /// Asks the leader for a change and waits until it is made. Returns the id of the member that it concerned.
+    ///
+    /// # Errors
+    /// The leader's refusal, or an unknown outcome if its answer was lost.
+    pub async fn change(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
+        let attempt = || async {
+            match self.replica.link.route() {
+                Route::Here { .. } => self.change_as_leader(change.clone(), timeout).await,
+                Route::To(leader) => {
+                    let call = Call::Change { change: change.clone(), remaining_ms: millis(timeout) };
+                    // It uses the lane of proposals, on which nothing arrives twice.
+                    self.replica.link.call_leader(leader, Lane::Append, &call, timeout).await
+                }
+                Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
+            }
+        };
+        retry_until_leader(timeout, ASK_PAUSE, attempt).await
+    }
+
+    /// Adds a joining member as a learner. Returns the id that it has from now on.
+    ///
+    /// # Errors
+    /// As `change`.
+    pub async fn add_joining(&self, id: MemberId, member: Member, timeout: Duration) -> Result<MemberId, Failure> {
+        self.change(Change::TakeIn { id, member }, timeout).await
+    }
+
+    pub(super) async fn change_as_leader(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
+        if !self.replica.link.leads() {
+            return Err(Failure::not_proposed(Why::NoLeader));
+        }
+        // Wait without the lock, because the learner may still have to join, which is a change too.
+        match change {
+            Change::Promote { id, max_lag, wait_ms } => {
+                self.wait_until_caught_up(id, max_lag, Duration::from_millis(wait_ms), false).await?;
+            }
+            Change::Replace { new, max_lag, wait_ms, .. } => {
+                self.wait_until_caught_up(new, max_lag, Duration::from_millis(wait_ms), true).await?;
+            }
+            _ => {}
+        }
+        let Ok(_one_at_a_time) = self.changing.try_lock() else {
+            return Err(Rejection::ChangeInProgress.into());
+        };
+        match change {
+            Change::Add { id, member } => self.add(id, member).await,
+            Change::TakeIn { id, member } => self.admit(id, member).await,
+            Change::Update { id, name, peer_url, client_url } => self.update(id, name, peer_url, client_url).await,
+            Change::Promote { id, .. } => {
+                self.submit(ChangeMembers::AddVoterIds([id].into())).await?;
+                Ok(id)
+            }
+            Change::Remove { id, force } => self.remove(id, force).await,
+            Change::Replace { old, new, .. } => self.replace(old, new).await,
+            Change::Lead { to } => self.move_leadership(to, timeout).await,
+            Change::Rekey { id, from, to } => self.rekey(id, from, to).await,
+        }
+    }
+
+    async fn rekey(&self, id: MemberId, from: Incarnation, to: Incarnation) -> Result<MemberId, Failure> {
+        let member = self.roster.get(id).ok_or_else(|| not_found(id))?;
+        if member.incarnation != from {
+            return Err(Rejection::MemberExists(member.name).into());
+        }
+        self.submit(ChangeMembers::SetNodes([(id, Member { incarnation: to, ..member })].into())).await?;
+        Ok(id)
+    }
+
+    async fn add(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
+        let known = self.roster.list();
+        if known.contains_key(&id) || known.values().any(|other| other.name == member.name) {
+            return Err(Rejection::MemberExists(member.name).into());
+        }
+        self.submit(ChangeMembers::AddNodes([(id, member)].into())).await?;
+        Ok(id)
+    }
+
+    async fn admit(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
+        let known = self.roster.list();
+        let find = |is_it: &dyn Fn(MemberId, &Member) -> bool| known.iter().find(|(id, other)| is_it(**id, other));
+        // Look for the same member, then for one that is expected under this name or, as in etcd, at this address.
+        let found = find(&|known_id, other| known_id == id || other.incarnation.is(member.incarnation))
+            .or_else(|| find(&|_, other| other.incarnation.is_expected() && other.name == member.name))
+            .or_else(|| find(&|_, other| other.incarnation.is_expected() && other.peer_url == member.peer_url));
+        let Some((&id, other)) = found else { return self.add(id, member).await };
+        let is_same = other.incarnation.is(member.incarnation) || other.incarnation.is_expected();
+        if !is_same || known.iter().any(|(other_id, other)| *other_id != id && other.name == member.name) {
+            return Err(Rejection::MemberExists(member.name).into());
+        }
+        let mut member = match other.incarnation.is_to_vote() {
+            true => Member { incarnation: member.incarnation.to_vote(), ..member },
+            false => member,
+        };
+        // Without `advertise-peer`, a newcomer knows only where it listens. The URL it was added with reaches it.
+        if is_wildcard_for(&member.peer_url, &other.peer_url) {
+            member.peer_url.clone_from(&other.peer_url);
+        }
+        if *other != member {
+            self.submit(ChangeMembers::SetNodes([(id, member)].into())).await?;
+        }
+        Ok(id)
+    }
+
+    async fn update(
+        &self,
+        id: MemberId,
+        name: Option<String>,
+        peer_url: Option<String>,
+        client_url: Option<String>,
+    ) -> Result<MemberId, Failure> {
+        let known = self.roster.list();
+        let old = known.get(&id).ok_or_else(|| not_found(id))?.clone();
+        let member = Member {
+            name: name.unwrap_or(old.name),
+            peer_url: peer_url.unwrap_or(old.peer_url),
+            client_url: client_url.unwrap_or(old.client_url),
+            incarnation: old.incarnation,
+        };
+        if known.iter().any(|(other, known)| *other != id && known.name == member.name) {
+            return Err(Rejection::MemberExists(member.name).into());
+        }
+        self.submit(ChangeMembers::SetNodes([(id, member)].into())).await?;
+        Ok(id)
+    }
+
+    async fn remove(&self, id: MemberId, force: bool) -> Result<MemberId, Failure> {
+        let (voters, is_member) = {
+            let metrics = self.replica.link.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (settled_voters(&metrics)?, metrics.membership_config.membership().get_node(&id).is_some())
+        };
+        if !is_member {
+            return Err(not_found(id));
+        }
+        if !voters.contains(&id) {
+            self.submit(ChangeMembers::RemoveNodes([id].into())).await?;
+            return Ok(id);
+        }
+        let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != id).collect();
+        self.ensure_quorum(&rest, force).await?;
+        if id == self.replica.link.id {
+            // The next leader makes the change: this one could not see it through.
+            self.leadership.transfer().await;
+            return Err(Failure::not_proposed(Why::NoLeader));
+        }
+        self.submit(ChangeMembers::RemoveVoters([id].into())).await?;
+        Ok(id)
+    }
+
+    async fn replace(&self, old: MemberId, new: MemberId) -> Result<MemberId, Failure> {
+        let voters = settled_voters(&self.replica.link.raft.metrics().borrow_watched())?;
+        if !voters.contains(&old) {
+            return Err(Rejection::NotAVoter(format!("{old:x}")).into());
+        }
+        let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != old).chain([new]).collect();
+        self.ensure_quorum(&rest, false).await?;
+        if old == self.replica.link.id {
+            self.leadership.transfer().await;
+            return Err(Failure::not_proposed(Why::NoLeader));
+        }
+        self.submit(ChangeMembers::ReplaceAllVoters(rest)).await?;
+        Ok(new)
+    }
+
+    async fn move_leadership(&self, to: Option<MemberId>, timeout: Duration) -> Result<MemberId, Failure> {
+        let voters = settled_voters(&self.replica.link.raft.metrics().borrow_watched())?;
+        let to = match to {
+            Some(to) => to,
+            None => {
+                let heir = self.replica.link.heirs().first().copied();
+                heir.ok_or(Rejection::NotAVoter("another member".to_owned()))?
+            }
+        };
+        if !voters.contains(&to) {
+            return Err(Rejection::NotAVoter(format!("{to:x}")).into());
+        }
+        if to == self.replica.link.id {
+            return Ok(to);
+        }
+        self.leadership.transfer_to(to, timeout).await
+    }
+
+    /// Waits until a learner is at most `max_lag` entries behind, and gives up if it falls silent. A `newcomer` may
+    /// not have been started yet.
+    async fn wait_until_caught_up(
+        &self,
+        id: MemberId,
+        max_lag: u64,
+        wait: Duration,
+        newcomer: bool,
+    ) -> Result<(), Failure> {
+        let patience = self.replica.options.election_max * IN_REACH;
+        let (clock, mut lag) = (self.replica.clock(), u64::MAX);
+        let began = clock.monotonic();
+        let waiting = async {
+            loop {
+                let states = self.roster.local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
+                let state = states.iter().find(|state| state.id == id).ok_or_else(|| not_found(id))?;
+                lag = state.lag;
+                if state.voter {
+                    return Ok(None);
+                }
+                if state.matched.is_some() && state.in_reach && lag <= max_lag {
+                    return Ok(Some(Peer { id, member: state.member.clone() }));
+                }
+                // A leader that has just been elected has heard nobody yet.
+                let unheard = || clock.monotonic().saturating_sub(began);
+                let silence = state.last_contact_ms.map_or_else(unheard, Duration::from_millis);
+                let expected = newcomer && (state.member.incarnation.is_expected() || state.last_contact_ms.is_none());
+                if silence > patience && !expected {
+                    return Err(behind(lag, false));
+                }
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        let waited = tokio::time::timeout(wait, waiting).await;
+        let Some(learner) = waited.unwrap_or_else(|_| Err(behind(lag, true)))? else { return Ok(()) };
+        // Promoting a learner that has just stopped could cost the cluster its majority.
+        let asked: Result<About, _> = self.replica.link.call(learner, Lane::Control, &Call::About, patience).await;
+        asked.map(drop).map_err(|_| behind(lag, false))
+    }
+
+    /// Refuses unless a majority of `voters` is reachable. A leader that was just elected has heard from nobody yet, so
+    /// it first waits for as long as a member may be silent.
+    async fn ensure_quorum(&self, voters: &BTreeSet<MemberId>, force: bool) -> Result<(), Failure> {
+        let needed = voters.len() / 2 + 1;
+        let (clock, patience) = (self.replica.clock(), self.replica.options.election_max * IN_REACH);
+        let began = clock.monotonic();
+        loop {
+            let states = self.roster.local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
+            let in_reach = states.iter().filter(|state| voters.contains(&state.id) && state.in_reach).count();
+            if !voters.is_empty() && (in_reach >= needed || force) {
+                return Ok(());
+            }
+            if voters.is_empty() || clock.monotonic().saturating_sub(began) > patience {
+                let (voters, in_reach) = (voters.len() as u64, in_reach as u64);
+                return Err(Rejection::WouldLoseQuorum { voters, in_reach }.into());
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    async fn submit(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
+        let membership = || *self.replica.link.server.borrow_watched().membership_config.log_id();
+        let before = membership();
+        // A voter that leaves does not stay as a learner.
+        let submitted = self.replica.link.raft.change_membership(change, false).await;
+        match submitted {
+            Ok(_) => Ok(()),
+            Err(RaftError::Fatal(_)) => Err(Failure::Unavailable { why: Why::ShuttingDown, outcome: Outcome::Unknown }),
+            // Voters change in two steps, and the error does not say which it was: the next leader may finish it.
+            Err(RaftError::APIError(
+                ClientWriteError::ForwardToLeader(_) | ClientWriteError::PreconditionFailed(_),
+            )) if membership() != before => Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
+            Err(RaftError::APIError(error)) => Err(refused(error)),
+        }
+    }
+
+    /// On the leader, finishes changes that an earlier leader left half done, and promotes learners that were added as
+    /// voters once they have caught up.
+    pub(super) async fn reconcile(self: Arc<Self>) {
+        let mut unfinished = None;
+        loop {
+            tokio::time::sleep(RECONCILE_EVERY).await;
+            let found = self.joint_target();
+            // Act only on the second sighting, so that a change that is under way here is left alone.
+            if let Some(voters) = found.clone().filter(|_| found == unfinished) {
+                self.finish_joint(voters).await;
+            }
+            unfinished = found;
+            self.promote_learners().await;
+        }
+    }
+
+    /// The future voters, if this member leads and the configuration is joint.
+    fn joint_target(&self) -> Option<BTreeSet<MemberId>> {
+        let server = self.replica.link.server.borrow_watched();
+        let membership = server.membership_config.membership();
+        let is_joint = server.state == ServerState::Leader && membership.get_joint_config().len() > 1;
+        is_joint.then(|| membership.get_joint_config().last().cloned().unwrap_or_default())
+    }
+
+    async fn finish_joint(&self, voters: BTreeSet<MemberId>) {
+        let Ok(_one_at_a_time) = self.changing.try_lock() else { return };
+        tracing::info!("finishing a membership change that an earlier leader began");
+        if let Err(failure) = self.submit(ChangeMembers::ReplaceAllVoters(voters)).await {
+            tracing::warn!(%failure, "the membership change is not finished yet");
+        }
+    }
+
+    async fn promote_learners(&self) {
+        let states = self.roster.local_states().unwrap_or_default();
+        let is_due = |state: &&MemberState| {
+            let (incarnation, is_heard) = (state.member.incarnation, state.matched.is_some() && state.in_reach);
+            !state.voter && incarnation.is_to_vote() && !incarnation.is_expected() && is_heard && state.lag <= LAG_MAX
+        };
+        for state in states.iter().filter(is_due) {
+            let change = Change::Promote { id: state.id, max_lag: LAG_MAX, wait_ms: 0 };
+            match self.change_as_leader(change, RECONCILE_EVERY).await {
+                Ok(_) => tracing::info!(member = %state.member.name, "the new member has caught up, and votes"),
+                Err(failure) => {
+                    tracing::debug!(member = %state.member.name, %failure, "the new member does not vote yet")
+                }
+            }
+        }
+    }
+}
+
+fn refused(error: ClientWriteError<Types>) -> Failure {
+    match error {
+        ClientWriteError::ForwardToLeader(_) => Failure::not_proposed(Why::NoLeader),
+        ClientWriteError::ChangeMembershipError(error) => match error {
+            ChangeMembershipError::InProgress(_) => Rejection::ChangeInProgress.into(),
+            ChangeMembershipError::UncommittedLeaderLog(_) => Failure::not_proposed(Why::NoLeader),
+            ChangeMembershipError::LearnerNotFound(missing) => not_found(missing.node_id),
+            other => Fault::Invariant(format!("membership change: {other}")).into(),
+        },
+        ClientWriteError::LogEntryDiscarded(_) => {
+            Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }
+        }
+        other => Fault::Invariant(format!("membership change: {other}")).into(),
+    }
+}

@@ -1,0 +1,89 @@
+//! Questions that higher layers ask the leader or all other members. It must not know what they mean.
+
+use crate::model::{Failure, Fault, Why};
+use crate::raft::handle::replica::{Replica, retry_until_leader};
+use crate::raft::handle::roster::Roster;
+use crate::raft::link::millis;
+use crate::raft::proposals::batcher::Route;
+use crate::raft::protocol::message::Call;
+use crate::raft::protocol::transport::Lane;
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join_all};
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The pause before a question that reached no leader is asked again.
+const ASK_PAUSE: Duration = Duration::from_millis(10);
+
+/// Answers questions of members to their leader, within the time given.
+pub type LeaderHandler = Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
+/// Answers a question of another member at once.
+pub type MemberHandler = Arc<dyn Fn(Bytes) -> Result<Bytes, Fault> + Send + Sync>;
+
+/// Sends questions to other members, and passes theirs to the registered handlers.
+pub struct Questions {
+    replica: Arc<Replica>,
+    roster: Arc<Roster>,
+    leader_handler: OnceLock<LeaderHandler>,
+    member_handler: OnceLock<MemberHandler>,
+}
+
+impl fmt::Debug for Questions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Questions").finish_non_exhaustive()
+    }
+}
+
+impl Questions {
+    pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>) -> Self {
+        Self { replica, roster, leader_handler: OnceLock::new(), member_handler: OnceLock::new() }
+    }
+
+    /// Sets the handler that answers `ask_leader` while this member leads. Only the first call counts.
+    pub fn set_leader_handler(&self, handler: LeaderHandler) {
+        self.leader_handler.get_or_init(|| handler);
+    }
+
+    /// Sets the handler that answers `ask_others`. Only the first call counts.
+    pub fn set_member_handler(&self, handler: MemberHandler) {
+        self.member_handler.get_or_init(|| handler);
+    }
+
+    /// Asks the leader, which may be this member. Waits for a leader until the question has been sent to one.
+    ///
+    /// # Errors
+    /// The handler's error, or an unknown outcome after `timeout` or if the answer was lost.
+    pub async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+        let attempt = || async {
+            match self.replica.link.route() {
+                Route::Here { .. } => self.answer_as_leader(question.clone(), timeout).await,
+                Route::To(leader) => {
+                    let call = Call::Ask { question: question.clone(), remaining_ms: millis(timeout) };
+                    self.replica.link.call_leader(leader, Lane::Control, &call, timeout).await
+                }
+                Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
+            }
+        };
+        retry_until_leader(timeout, ASK_PAUSE, attempt).await
+    }
+
+    /// Asks all other members at the same time. Members that do not answer, or cannot, are left out.
+    pub async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
+        let (link, call) = (&self.replica.link, Call::AskAny(question));
+        let asked = self.roster.others().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+
+    pub(super) async fn answer_as_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
+        self.replica.ensure_ready()?;
+        match self.leader_handler.get() {
+            Some(handler) if self.replica.link.leads() => handler(question, timeout).await,
+            _ => Err(Failure::not_proposed(Why::NoLeader)),
+        }
+    }
+
+    pub(super) fn answer_as_member(&self, question: &Bytes) -> Option<Bytes> {
+        self.member_handler.get()?(question.clone()).ok()
+    }
+}

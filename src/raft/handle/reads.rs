@@ -1,0 +1,125 @@
+//! What a read waits for: the read barrier, on the leader or through it, and this member's progress in applying.
+
+use crate::model::{Failure, NamespaceId, Why};
+use crate::raft::handle::replica::Replica;
+use crate::raft::link::barrier::Barrier;
+use crate::raft::link::read_index::{Asker, Remote};
+use crate::raft::state::applier::Progress;
+use crate::storage::mutant::{self, Mutant};
+use std::sync::Arc;
+#[cfg(debug_assertions)]
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How many of the longest election timeouts a read barrier waits for a leader.
+const BARRIER_PATIENCE: u32 = 4;
+
+/// Lets reads wait until they are up to date.
+#[derive(Debug)]
+pub struct Reads {
+    replica: Arc<Replica>,
+    /// Used while this member leads, also for the reads of other members.
+    barrier: Barrier,
+    /// Used while another member leads.
+    remote_barrier: Barrier,
+    #[cfg(debug_assertions)]
+    lease_until_ms: AtomicU64,
+}
+
+impl Reads {
+    pub(super) fn start(replica: Arc<Replica>) -> Self {
+        let patience = BARRIER_PATIENCE * replica.options.election_max;
+        Self {
+            barrier: Barrier::start(replica.link.clone(), patience, &replica.answering),
+            remote_barrier: Barrier::start(Arc::new(Remote::new(replica.link.clone())), patience, &replica.answering),
+            replica,
+            #[cfg(debug_assertions)]
+            lease_until_ms: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) async fn wait_for_barrier(&self, timeout: Duration) -> Result<(), Failure> {
+        self.replica.ensure_ready()?;
+        if self.replica.link.leads_alone() || mutant::is_active(Mutant::LocalReads) {
+            return Ok(());
+        }
+        #[cfg(debug_assertions)]
+        if mutant::is_active(Mutant::LeaseReadsOnWallClock) {
+            return self.barrier_by_wall_clock(timeout).await;
+        }
+        #[cfg(debug_assertions)]
+        if mutant::is_active(Mutant::LateAnswersConfirm) && self.replica.link.leads() {
+            let confirmed = tokio::time::timeout(timeout, self.replica.link.confirm_by_any_answer()).await;
+            return confirmed.unwrap_or(Err(Failure::not_proposed(Why::Timeout)));
+        }
+        let barrier = if self.replica.link.leads() { &self.barrier } else { &self.remote_barrier };
+        barrier.wait(timeout).await.map(drop)
+    }
+
+    /// A planted bug: a leader lease that is measured by the wall clock.
+    #[cfg(debug_assertions)]
+    async fn barrier_by_wall_clock(&self, timeout: Duration) -> Result<(), Failure> {
+        let wall_ms = self.replica.clock().wall_ms();
+        let (leads, until_ms) = (self.replica.link.leads(), self.lease_until_ms.load(Ordering::SeqCst));
+        if leads && wall_ms < until_ms {
+            return Ok(());
+        }
+        let barrier = if leads { &self.barrier } else { &self.remote_barrier };
+        barrier.wait(timeout).await?;
+        let lease_ms = if leads { crate::raft::link::millis(self.replica.options.election_max) } else { 0 };
+        self.lease_until_ms.store(wall_ms + lease_ms, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// A read barrier that also proves that this member has led at some time since the call. It is never forwarded, so
+    /// it suits decisions that rest on the leader's own clock.
+    ///
+    /// # Errors
+    /// If this member does not lead.
+    pub async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
+        self.read_index(timeout).await.map(drop)
+    }
+
+    /// The leader's part of a read barrier.
+    pub(super) async fn read_index(&self, timeout: Duration) -> Result<u64, Failure> {
+        self.replica.ensure_ready()?;
+        if !self.replica.link.leads() {
+            return Err(Failure::not_proposed(Why::NoLeader));
+        }
+        if self.replica.link.leads_alone() {
+            // Every acknowledged write is applied here.
+            let applied = self.replica.link.applier.progress().applied;
+            return applied.map(|at| at.index).ok_or(Failure::not_proposed(Why::NotReady));
+        }
+        self.barrier.wait(timeout).await
+    }
+
+    /// As `read_index`, for a member that reports the latest term it has heard of.
+    pub(super) async fn read_index_for(&self, asker: Asker, timeout: Duration) -> Result<u64, Failure> {
+        self.replica.ensure_ready()?;
+        match self.replica.link.read_index_for(asker).await? {
+            Some(index) => Ok(index),
+            None => self.read_index(timeout).await,
+        }
+    }
+
+    /// Waits until a namespace has applied everything that this member has. It may lag while it runs a long command.
+    ///
+    /// # Errors
+    /// `Timeout`.
+    pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
+        let applier = &self.replica.link.applier;
+        if !applier.is_away(namespace) {
+            return Ok(());
+        }
+        let back = tokio::time::timeout(timeout, applier.back(namespace)).await;
+        back.map_err(|_| Failure::not_proposed(Why::Timeout))
+    }
+
+    /// Follows how far this member has applied the log.
+    #[must_use]
+    pub fn watch_applied(&self) -> watch::Receiver<Progress> {
+        self.replica.link.applier.watch()
+    }
+}

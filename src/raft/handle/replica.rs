@@ -1,0 +1,151 @@
+//! What all topics of the handle share: this member's Raft, its snapshots, and whether it can serve.
+//!
+//! It must not know any of the topics.
+
+use crate::env::{Clock, TaskSet};
+use crate::model::{Failure, Outcome, Why};
+use crate::raft::link::{Link, millis, quorum_age};
+use crate::raft::proposals::batcher::Batcher;
+use crate::raft::protocol::types::{Member, MemberId};
+use crate::raft::settings::{DiskStall, Options};
+use crate::raft::snapshots::Snapshots;
+use crate::telemetry::metrics::Metrics;
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// This member's role and progress in the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct State {
+    pub id: MemberId,
+    pub term: u64,
+    pub leader: Option<MemberId>,
+    pub leader_member: Option<Member>,
+    pub is_leader: bool,
+    /// A learner neither votes nor leads.
+    pub is_learner: bool,
+    pub last_log: Option<u64>,
+    pub committed: Option<u64>,
+    pub applied: Option<u64>,
+    pub snapshot: Option<u64>,
+    pub purged: Option<u64>,
+    /// On a leader, the time since a quorum last confirmed it. `is_leader` is not enough, because an isolated leader
+    /// still believes that it leads.
+    pub millis_since_quorum_ack: Option<u64>,
+    /// The time since this member last heard from its leader or, if it leads, from a quorum.
+    pub millis_since_leader_heard: Option<u64>,
+    /// Whether everything that this member had durably logged before it started is committed and applied.
+    pub recovered: bool,
+}
+
+impl State {
+    /// Whether this member leads and is in contact with a quorum.
+    #[must_use]
+    pub fn is_followed(&self) -> bool {
+        self.leader == Some(self.id)
+    }
+}
+
+pub(super) struct Replica {
+    pub(super) options: Options,
+    pub(super) link: Arc<Link>,
+    pub(super) snapshots: Arc<Snapshots>,
+    pub(super) batcher: Batcher,
+    pub(super) recovered: watch::Receiver<bool>,
+    /// Set at shutdown. From then on it is not a fault if Raft ends.
+    pub(super) ending: AtomicBool,
+    pub(super) metrics: Metrics,
+    pub(super) tasks: TaskSet,
+    /// Runs the batcher and the barriers. Requests are answered until the end, so it outlasts `tasks`.
+    pub(super) answering: TaskSet,
+}
+
+impl fmt::Debug for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Replica").finish_non_exhaustive()
+    }
+}
+
+impl Replica {
+    pub(super) fn clock(&self) -> &Arc<dyn Clock> {
+        &self.link.heard.clock
+    }
+
+    pub(super) fn is_ending(&self) -> bool {
+        self.ending.load(Ordering::SeqCst)
+    }
+
+    /// As `ensure_ready`, and also refuses while any divergence is suspected.
+    pub(super) fn ensure_writable(&self) -> Result<(), Failure> {
+        self.ensure_ready()?;
+        match self.link.agreement.standing().may_write() {
+            true => Ok(()),
+            false => Err(Failure::not_proposed(Why::Diverged)),
+        }
+    }
+
+    /// Refuses unless this member has recovered, may serve its state, and has a disk that responds. Nothing that needs
+    /// the log starts without this check.
+    pub(super) fn ensure_ready(&self) -> Result<(), Failure> {
+        if !*self.recovered.borrow() {
+            return Err(Failure::not_proposed(Why::NotReady));
+        }
+        if !self.link.agreement.standing().may_serve() {
+            return Err(Failure::not_proposed(Why::Diverged));
+        }
+        match self.options.disk.as_ref().and_then(DiskStall::stalled) {
+            Some(_) => Err(Failure::not_proposed(Why::DiskStalled)),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn state(&self) -> State {
+        let metrics = self.link.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let quorum_acked = quorum_age(&metrics);
+        let leads = metrics.state == ServerState::Leader;
+        // A leader counts only while it is heard from, and this member only while a quorum hears from it.
+        let silence = if leads { quorum_acked } else { self.link.heard.age() };
+        let leader = metrics.current_leader.filter(|_| silence.is_some_and(|age| age <= self.link.heard.patience));
+        State {
+            id: metrics.id,
+            term: metrics.current_term,
+            leader,
+            leader_member: leader.and_then(|leader| membership.get_node(&leader).cloned()),
+            is_leader: leads,
+            is_learner: metrics.state == ServerState::Learner,
+            last_log: metrics.last_log_index,
+            committed: metrics.local_committed.map(|id| id.index),
+            applied: self.link.applier.progress().applied.map(|at| at.index),
+            snapshot: metrics.snapshot.map(|id| id.index),
+            purged: metrics.purged.map(|id| id.index),
+            millis_since_quorum_ack: quorum_acked.map(millis),
+            millis_since_leader_heard: silence.map(millis),
+            recovered: *self.recovered.borrow(),
+        }
+    }
+}
+
+/// Repeats `attempt` for as long as it reaches no leader, until `timeout`.
+pub(super) async fn retry_until_leader<T, F: Future<Output = Result<T, Failure>>>(
+    timeout: Duration,
+    pause: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, Failure> {
+    let retrying = async {
+        loop {
+            match attempt().await {
+                Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::NotProposed }) => {}
+                settled => return settled,
+            }
+            tokio::time::sleep(pause).await;
+        }
+    };
+    let settled = tokio::time::timeout(timeout, retrying).await;
+    settled.unwrap_or(Err(Failure::Unavailable { why: Why::Timeout, outcome: Outcome::Unknown }))
+}

@@ -1,0 +1,191 @@
+//! Who the members are, how far each has replicated, and what each reports about itself. It changes no membership.
+
+use crate::model::{Failure, Why};
+use crate::raft::handle::replica::Replica;
+use crate::raft::link::millis;
+use crate::raft::proposals::batcher::Route;
+use crate::raft::protocol::message::{About, Call, MemberState};
+use crate::raft::protocol::transport::{Lane, Peer, TransportError};
+use crate::raft::protocol::types::{Member, MemberId, Types};
+use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Instant, ServerState};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// A peer counts as reachable if it was heard from within this many of the longest election timeouts.
+pub(super) const IN_REACH: u32 = 2;
+/// How often a member without a leader asks whether it was removed.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+/// A read-only view of the cluster's members.
+#[derive(Debug)]
+pub struct Roster {
+    replica: Arc<Replica>,
+    db_bytes: AtomicU64,
+}
+
+impl Roster {
+    pub(super) fn new(replica: Arc<Replica>) -> Self {
+        Self { replica, db_bytes: AtomicU64::new(0) }
+    }
+
+    #[must_use]
+    pub fn list(&self) -> BTreeMap<MemberId, Member> {
+        let metrics = self.replica.link.server.borrow_watched();
+        metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
+    }
+
+    /// Every member but this one.
+    pub(crate) fn others(&self) -> impl Iterator<Item = Peer> {
+        let peers = self.list().into_iter().map(|(id, member)| Peer { id, member });
+        peers.filter(|peer| peer.id != self.replica.link.id)
+    }
+
+    #[must_use]
+    pub fn voters(&self) -> BTreeSet<MemberId> {
+        self.replica.link.server.borrow_watched().membership_config.voter_ids().collect()
+    }
+
+    #[must_use]
+    pub fn get(&self, id: MemberId) -> Option<Member> {
+        let metrics = self.replica.link.server.borrow_watched();
+        metrics.membership_config.membership().get_node(&id).cloned()
+    }
+
+    /// Finds a member by name, or else by hexadecimal id.
+    #[must_use]
+    pub fn find(&self, id_or_name: &str) -> Option<(MemberId, Member)> {
+        let members = self.list();
+        let number = MemberId::from_str_radix(id_or_name, 16).ok();
+        let by_name = members.iter().find(|(_, member)| member.name == id_or_name);
+        let found = by_name.or_else(|| members.iter().find(|(id, _)| Some(**id) == number));
+        found.map(|(id, member)| (*id, member.clone()))
+    }
+
+    /// The log index of the newest committed membership, if there is one.
+    #[must_use]
+    pub fn committed_index(&self) -> Option<u64> {
+        self.replica.link.server.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
+    }
+
+    /// The log index of the membership that `list` returns.
+    #[must_use]
+    pub fn latest_index(&self) -> u64 {
+        self.replica.link.server.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
+    }
+
+    /// Whether `id` is a member. Only a leader that a quorum follows can tell; all others return `None`.
+    #[must_use]
+    pub fn contains(&self, id: MemberId) -> Option<bool> {
+        if !self.replica.state().is_followed() {
+            return None;
+        }
+        let server = self.replica.link.server.borrow_watched();
+        let known = |nodes: &openraft::alias::StoredMembershipOf<Types>| nodes.get_node(&id).is_some();
+        Some(known(&server.membership_config) || known(&server.committed_membership_config))
+    }
+
+    /// The replication state of all members, or `None` if this member does not lead.
+    #[must_use]
+    pub fn local_states(&self) -> Option<Vec<MemberState>> {
+        let metrics = self.replica.link.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.state != ServerState::Leader {
+            return None;
+        }
+        let in_reach = self.replica.options.election_max * IN_REACH;
+        let voters: BTreeSet<MemberId> = metrics.membership_config.voter_ids().collect();
+        let state = |(&id, member): (&MemberId, &Member)| {
+            let own = id == metrics.id;
+            let matched = match metrics.replication.as_ref() {
+                _ if own => metrics.last_log_index,
+                Some(replication) => replication.get(&id).and_then(|at| at.as_ref().map(|at| at.index)),
+                None => None,
+            };
+            let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id)?.as_ref().map(|at| at.elapsed()));
+            let heard = if own { Some(Duration::ZERO) } else { heard };
+            MemberState {
+                id,
+                member: member.clone(),
+                voter: voters.contains(&id),
+                leads: own,
+                matched,
+                lag: metrics.last_log_index.map_or(0, |last| last + 1).saturating_sub(matched.map_or(0, |at| at + 1)),
+                last_contact_ms: heard.map(millis),
+                in_reach: heard.is_some_and(|heard| heard <= in_reach),
+            }
+        };
+        Some(metrics.membership_config.nodes().map(state).collect())
+    }
+
+    /// The replication state of all members, as the leader knows it.
+    ///
+    /// # Errors
+    /// If no leader could be asked.
+    pub async fn fetch_states(&self, timeout: Duration) -> Result<Vec<MemberState>, Failure> {
+        if let Some(states) = self.local_states() {
+            return Ok(states);
+        }
+        let no_leader = || Failure::not_proposed(Why::NoLeader);
+        let Route::To(leader) = self.replica.link.route() else { return Err(no_leader()) };
+        let answer: Option<Vec<MemberState>> =
+            self.replica.link.call(leader, Lane::Control, &Call::Members, timeout).await.map_err(|_| no_leader())?;
+        answer.ok_or_else(no_leader)
+    }
+
+    /// What this member reports about itself.
+    #[must_use]
+    pub fn describe_self(&self) -> About {
+        let state = self.replica.state();
+        About {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            leads: state.is_followed(),
+            applied: self.replica.link.applier.progress().applied.map(|at| at.index),
+            db_bytes: self.db_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Asks all members for their reports at the same time. Members that do not answer are left out.
+    pub async fn describe_all(&self, timeout: Duration) -> BTreeMap<MemberId, About> {
+        let asked = self.list().into_iter().map(|(id, member)| async move {
+            let about = if id == self.replica.link.id {
+                self.describe_self()
+            } else {
+                self.replica.link.call(Peer { id, member }, Lane::Control, &Call::About, timeout).await.ok()?
+            };
+            Some((id, about))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Records the size of the data directory for `describe_self`.
+    pub fn set_db_bytes(&self, bytes: u64) {
+        self.db_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Waits until a leader says that this member was removed. A removed member gets no more messages, so it has to ask
+    /// when it hears from no leader.
+    pub async fn wait_until_removed(&self) {
+        let own = self.replica.link.id;
+        loop {
+            tokio::time::sleep(ASK_EVERY).await;
+            let members = self.list();
+            if members.len() <= 1 || (self.replica.state().leader.is_some() && members.contains_key(&own)) {
+                continue;
+            }
+            let others = members.into_iter().filter(|(id, _)| *id != own);
+            let asked = others.map(|(id, member)| {
+                let peer = Peer { id, member };
+                async move { self.replica.link.call(peer, Lane::Control, &Call::IsMember(own), ASK_EVERY).await }
+            });
+            let told: Vec<Result<Option<bool>, TransportError>> = join_all(asked).await;
+            if told.into_iter().any(|told| matches!(told, Ok(Some(false)))) || self.replica.link.transport.was_removed()
+            {
+                return;
+            }
+        }
+    }
+}

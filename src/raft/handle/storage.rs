@@ -1,0 +1,74 @@
+//! This member's log and snapshots, as backups and health checks need them.
+
+use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
+use crate::raft::handle::replica::Replica;
+use crate::raft::settings::DiskStall;
+use crate::storage::snapshot::RawSnapshot;
+use crate::storage::wal::WalEntry;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Reads the log, writes snapshots on request, and reports trouble with the disk.
+#[derive(Debug)]
+pub struct Storage {
+    pub(super) replica: Arc<Replica>,
+}
+
+impl Storage {
+    /// Reads applied entries, which no leader can overwrite, starting at `from`: at least one if there is one, and not
+    /// much more than `bytes_max`. Returns `None` if entry `from` was purged.
+    ///
+    /// # Errors
+    /// Faults of the disk.
+    pub async fn read_log(&self, from: u64, bytes_max: usize) -> Result<Option<Vec<WalEntry>>, Fault> {
+        let applied = self.replica.link.applier.progress().applied.map_or(0, |at| at.index);
+        if applied < from {
+            return Ok(Some(Vec::new()));
+        }
+        let log = self.replica.link.log.clone();
+        let read = self.replica.tasks.blocking(move || log.logged(from, applied.saturating_add(1), bytes_max)).await;
+        let entries = read.unwrap_or_else(|| Err(Fault::Invariant("reading the log panicked".to_owned())))?;
+        Ok(Some(entries).filter(|entries| entries.first().is_some_and(|first| first.index == from)))
+    }
+
+    /// The index of the first entry that has not been purged.
+    #[must_use]
+    pub fn first_log_index(&self) -> u64 {
+        self.replica.link.log.purged().map_or(0, |at| at.index.saturating_add(1))
+    }
+
+    /// The hash of the state after entry `at`, if that entry is recent.
+    #[must_use]
+    pub fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
+        self.replica.link.applier.marks().at(at)
+    }
+
+    /// Asks for a snapshot outside the schedule and waits for it.
+    ///
+    /// # Errors
+    /// If it is not written in time.
+    pub async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
+        self.replica.snapshots.now(&self.replica.link.raft, &self.replica.link.applier, timeout).await
+    }
+
+    /// Writes one namespace's state to a file of its own. Returns the file with its revision.
+    ///
+    /// # Errors
+    /// `NamespaceNotFound`, or a fault of the disk.
+    pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
+        let written = self.replica.snapshots.write_apart(&self.replica.link.applier, namespace).await?;
+        written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
+    }
+
+    /// Why this member could not write its last snapshot. Its log grows until it can.
+    #[must_use]
+    pub fn snapshot_failure(&self) -> Option<String> {
+        self.replica.snapshots.failure()
+    }
+
+    /// How long the log's disk has not responded, if that exceeds the limit.
+    #[must_use]
+    pub fn stalled_for(&self) -> Option<Duration> {
+        self.replica.options.disk.as_ref().and_then(DiskStall::stalled)
+    }
+}
