@@ -223,7 +223,7 @@ impl Block {
         };
         let (covered, crc) = bytes.split_at(HEADER_BYTES + body);
         let mut fields = Cursor { bytes: &covered[1..] };
-        let (count, main, sub, length) = fields.header().ok_or_else(|| corrupt("it is too short"))?;
+        let Header { count, main, sub, length } = fields.header().ok_or_else(|| corrupt("it is too short"))?;
         if u32::from_le_bytes(crc.try_into().map_err(|_| corrupt("it is too short"))?) != crc32c::crc32c(covered) {
             return Err(corrupt("its checksum does not match"));
         }
@@ -415,6 +415,13 @@ fn malformed() -> Fault {
     Fault::corrupt("a block of history", "a record in it is malformed")
 }
 
+struct Header {
+    count: u32,
+    main: Revision,
+    sub: u32,
+    length: u32,
+}
+
 struct Cursor<'a> {
     bytes: &'a [u8],
 }
@@ -426,12 +433,12 @@ impl<'a> Cursor<'a> {
         Some(taken)
     }
 
-    fn header(&mut self) -> Option<(u32, Revision, u32, u32)> {
+    fn header(&mut self) -> Option<Header> {
         let count = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
         let main = Revision::from_le_bytes(self.take(8)?.try_into().ok()?);
         let sub = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
         let length = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
-        Some((count, main, sub, length))
+        Some(Header { count, main, sub, length })
     }
 
     fn varint(&mut self) -> Option<u64> {

@@ -7,10 +7,11 @@
 
 mod format;
 mod reader;
+mod temporary;
 mod writer;
 
 use reader::verify;
-pub use reader::{RawSnapshot, ReadAhead, SnapshotBytes, SnapshotReader, SnapshotSummary, read_file, verify_file};
+pub use reader::{RawSnapshot, ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
 pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
 use super::disk::{Disk, DiskFile, remove_by_parts};
@@ -44,6 +45,17 @@ pub struct SnapshotMeta {
     pub created_wall_ms: u64,
     /// Whatever else the layer above wants back.
     pub extra: Bytes,
+}
+
+/// What a whole and right file holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SnapshotSummary {
+    pub meta: SnapshotMeta,
+    pub blocks: u64,
+    /// Bytes in the blocks, and of the file.
+    pub payload_bytes: u64,
+    pub file_bytes: u64,
+    pub digest: [u8; format::DIGEST_BYTES],
 }
 
 /// Files sort by index, then term.
@@ -395,7 +407,7 @@ impl Inner {
     }
 
     /// Keeps a flushed temporary file under its digest, beside the snapshots.
-    fn stage(&self, (temporary, file): (&Path, &Arc<dyn DiskFile>), digest: &[u8; 32]) -> Result<(), Fault> {
+    fn stage(&self, temporary: &Path, file: &Arc<dyn DiskFile>, digest: &[u8; 32]) -> Result<(), Fault> {
         let path = self.dir.join(staged_name(digest));
         self.name(temporary, &path, file).map_err(|error| Fault::io("stage a backup", &error))?;
         self.sync_dir()
@@ -444,7 +456,8 @@ impl Inner {
     /// Gives a flushed temporary file its name, reads it back, and lets go of what is too old.
     fn publish(
         &self,
-        (temporary, file): (&Path, &Arc<dyn DiskFile>),
+        temporary: &Path,
+        file: &Arc<dyn DiskFile>,
         meta: &SnapshotMeta,
     ) -> Result<SnapshotSummary, Fault> {
         let id = SnapshotId::of(meta);

@@ -8,21 +8,19 @@
 //! says for every block which engine has it, so readers need not know, and one that still reads from
 //! a replaced engine keeps it alive.
 
-use super::state::{BlockPlace, Engines, State};
-use super::{Shared, engine_key};
 use crate::model::Fault;
-use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::record::Block;
+use crate::storage::engine::Engine;
+use crate::storage::record::Place;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
-/// One chunk of copying; writes wait for it.
-const COPY_BLOCKS: usize = 16;
-const COPY_BYTES: u64 = 256 << 10;
 /// Above this share of its file an engine's content is not worth a copy: about half is as dense as a
 /// file of sled's gets.
 const SPARSE_PERCENT: u64 = 40;
+
+/// The number of a history, and where one of its blocks begins.
+pub(super) type BlockPlace = (u64, Place);
 
 /// When to begin the next engine, and with what.
 #[derive(Clone)]
@@ -45,7 +43,7 @@ impl Rotation {
         Self { factory, full_bytes_min: 24 << 20, full_share: 8, factor_percent: 180, engines_max: 16 }
     }
 
-    fn is_full(&self, file_bytes: u64, all_file_bytes: u64) -> bool {
+    pub(super) fn is_full(&self, file_bytes: u64, all_file_bytes: u64) -> bool {
         file_bytes >= self.full_bytes_min.max(all_file_bytes / self.full_share.max(1))
     }
 
@@ -71,21 +69,21 @@ pub(super) struct Generation {
     /// Never used twice.
     pub(super) number: u64,
     pub(super) engine: Arc<dyn Engine>,
-    blocks: BTreeSet<BlockPlace>,
+    pub(super) blocks: BTreeSet<BlockPlace>,
     content_bytes: u64,
     /// As last measured.
-    file_bytes: u64,
+    pub(super) file_bytes: u64,
 }
 
 /// All engines in use, oldest first. The last one, which is always there, takes the writes.
 #[derive(Debug)]
 pub(super) struct Generations {
-    newest: Generation,
+    pub(super) newest: Generation,
     older: Vec<Generation>,
 }
 
 impl Generation {
-    fn new(number: u64, engine: Arc<dyn Engine>) -> Self {
+    pub(super) fn new(number: u64, engine: Arc<dyn Engine>) -> Self {
         Self { number, engine, blocks: BTreeSet::new(), content_bytes: 0, file_bytes: 0 }
     }
 
@@ -144,7 +142,7 @@ impl Generations {
         }
     }
 
-    fn remove(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+    pub(super) fn remove(&mut self, number: u64, place: BlockPlace, bytes: u64) {
         if let Some(generation) = self.of(number)
             && generation.blocks.remove(&place)
         {
@@ -152,12 +150,12 @@ impl Generations {
         }
     }
 
-    fn file_bytes(&self) -> u64 {
+    pub(super) fn file_bytes(&self) -> u64 {
         self.all().map(|generation| generation.file_bytes).sum()
     }
 
     /// The engine to copy from: of too many the emptiest, of too large ones the sparsest.
-    fn to_empty(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
+    pub(super) fn to_empty(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
         if self.count() > rotation.engines_max {
             return self.older.iter().min_by_key(|generation| generation.content_bytes);
         }
@@ -170,119 +168,13 @@ impl Generations {
         sparse.min_by_key(|generation| share(generation))
     }
 
-    fn begin(&mut self, next: Generation) {
+    pub(super) fn begin(&mut self, next: Generation) {
         self.older.push(std::mem::replace(&mut self.newest, next));
     }
 
     /// Takes out those of which nothing is needed.
-    fn take_empty(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
+    pub(super) fn take_empty(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
         self.older.extract_if(.., |generation| generation.blocks.is_empty()).map(|generation| generation.engine)
-    }
-}
-
-/// A block to copy, as the map had it.
-struct ToCopy {
-    place: BlockPlace,
-    id: u64,
-}
-
-/// A chunk to copy, from one engine to another.
-struct Copy {
-    blocks: Vec<ToCopy>,
-    from: (u64, Arc<dyn Engine>),
-    to: (u64, Arc<dyn Engine>),
-}
-
-impl Engines {
-    /// Whether there is something to copy.
-    pub(super) fn is_outgrown(&self, rotation: Option<&Rotation>) -> bool {
-        rotation.is_some_and(|rotation| self.generations.to_empty(rotation, self.content_bytes()).is_some())
-    }
-
-    /// A block has gone from an engine, and the engine too if it was the last.
-    pub(super) fn leave(&mut self, number: u64, place: BlockPlace, bytes: u64) {
-        self.generations.remove(number, place, bytes);
-        self.retired.extend(self.generations.take_empty());
-    }
-}
-
-impl State {
-    fn next_to_copy(&self, rotation: &Rotation) -> Option<Copy> {
-        let from = self.engines.generations.to_empty(rotation, self.engines.content_bytes())?;
-        let mut bytes = 0;
-        let of_map = from.blocks.iter().filter_map(|place| Some((*place, self.block(*place)?)));
-        let chunk = of_map.take(COPY_BLOCKS).take_while(|(_, info)| {
-            let enough = bytes >= COPY_BYTES;
-            bytes += info.bytes;
-            !enough
-        });
-        let blocks = chunk.map(|(place, info)| ToCopy { place, id: info.id }).collect();
-        let ends = |generation: &Generation| (generation.number, Arc::clone(&generation.engine));
-        Some(Copy { blocks, from: ends(from), to: ends(self.engines.generations.newest()) })
-    }
-
-    fn copied(&mut self, copy: &Copy) {
-        for block in &copy.blocks {
-            // One that was trimmed meanwhile is in neither any more.
-            if let Some(bytes) = self.settled(block.place, block.id, copy.to.0) {
-                self.engines.generations.add(copy.to.0, block.place, bytes);
-                self.engines.leave(copy.from.0, block.place, bytes);
-            }
-        }
-    }
-}
-
-impl Shared {
-    /// Measures the newest engine's file, and begins the next engine if it is full.
-    pub(super) fn rotate(&self) -> Result<(), Fault> {
-        let Some(rotation) = &self.options.rotation else { return Ok(()) };
-        let (number, engine) = {
-            let state = self.state.lock();
-            let newest = state.engines.generations.newest();
-            (newest.number, Arc::clone(&newest.engine))
-        };
-        let file_bytes = engine.disk_bytes()?;
-        let is_full = {
-            let mut state = self.state.lock();
-            if state.engines.generations.newest.number != number {
-                return Ok(());
-            }
-            state.engines.generations.newest.file_bytes = file_bytes;
-            rotation.is_full(file_bytes, state.engines.generations.file_bytes())
-        };
-        if !is_full {
-            return Ok(());
-        }
-        let next = (rotation.factory)()?;
-        {
-            let mut state = self.state.lock();
-            if state.engines.generations.newest.number == number {
-                let number = state.engines.next_engine();
-                state.engines.generations.begin(Generation::new(number, next));
-                let empty = state.engines.generations.take_empty().collect::<Vec<_>>();
-                state.engines.retired.extend(empty);
-            }
-        }
-        engine.let_go()
-    }
-
-    /// Copies one chunk, if anything is to be copied.
-    pub(super) fn copy_step(&self) -> Result<(), Fault> {
-        let Some(rotation) = &self.options.rotation else { return Ok(()) };
-        let Some(copy) = self.state.lock().next_to_copy(rotation) else { return Ok(()) };
-        let mut batch = EngineBatch::new();
-        for block in &copy.blocks {
-            let missing =
-                || Fault::corrupt("the engine", format!("the block of history at {:?} is missing", block.place.1));
-            let bytes = copy.from.1.get(&engine_key(block.id))?.ok_or_else(missing)?;
-            if Block::open(bytes.clone())?.first() != block.place.1 {
-                return Err(missing());
-            }
-            batch.push((engine_key(block.id), bytes));
-        }
-        self.commit(&*copy.to.1, batch)?;
-        self.state.lock().copied(&copy);
-        Ok(())
     }
 }
 

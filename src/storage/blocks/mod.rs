@@ -12,6 +12,7 @@
 mod cache;
 mod generations;
 mod read;
+mod rotate;
 mod state;
 mod trim;
 mod writer;

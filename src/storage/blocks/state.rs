@@ -2,7 +2,7 @@
 //! needed; of all together the engines, and what waits for them. Plain data under one lock; no engine call is made here.
 
 use super::BlockStats;
-use super::generations::Generations;
+use super::generations::{BlockPlace, Generations};
 use crate::model::{Fault, Revision, limits};
 use crate::storage::engine::Engine;
 use crate::storage::record::{Place, Record};
@@ -111,9 +111,6 @@ impl EncodedBlock {
         self.span
     }
 }
-
-/// The number of a history, and where one of its blocks begins.
-pub(super) type BlockPlace = (u64, Place);
 
 /// A block on its way to the engine.
 #[derive(Debug)]
@@ -434,7 +431,7 @@ impl Opened<'_> {
             self.history.last = Some(last);
             let weight = bytes.len();
             if let (Some(id), Some(engine)) = (stored, self.engines.adopted) {
-                self.map(id, (first, last), size, Some(engine));
+                self.map(id, first, last, size, Some(engine));
                 let file_bytes = u64::try_from(weight).unwrap_or(u64::MAX);
                 self.engines.generations.add_stored(engine, (self.number, first), size.bytes, file_bytes);
                 continue;
@@ -457,14 +454,14 @@ impl Opened<'_> {
     fn enter(&mut self, first: Place, last: Place, size: Size, content: SealedContent, weight: usize) -> Arc<Sealed> {
         let id = self.engines.next_id;
         self.engines.next_id += 1;
-        self.map(id, (first, last), size, None);
+        self.map(id, first, last, size, None);
         let sealed = Arc::new(Sealed { id, place: (self.number, first), content, weight });
         self.engines.pending.insert(id, Arc::clone(&sealed));
         self.engines.pending_bytes += weight;
         sealed
     }
 
-    fn map(&mut self, id: u64, (first, last): (Place, Place), size: Size, home: Option<u64>) {
+    fn map(&mut self, id: u64, first: Place, last: Place, size: Size, home: Option<u64>) {
         let info = BlockInfo {
             id,
             last,

@@ -26,9 +26,6 @@ pub struct TrimProgress {
     pub pinned: bool,
 }
 
-/// The number of a history, and up to where it is trimmed.
-type Scoped = (u64, Revision);
-
 /// Tells whether a record is still needed.
 type Keep<'a> = &'a dyn Fn(Revision, u32, &Record) -> bool;
 
@@ -193,7 +190,7 @@ impl Shared {
         Ok(Examined { first, last, id, records, bytes, live, live_bytes })
     }
 
-    fn trim(&self, (number, upto): Scoped, keep: Keep<'_>, budget: usize) -> Result<TrimProgress, Fault> {
+    fn trim(&self, number: u64, upto: Revision, keep: Keep<'_>, budget: usize) -> Result<TrimProgress, Fault> {
         let mut progress = TrimProgress::default();
         while progress.examined < budget.max(1) {
             let turn = { self.state.lock().open(number)?.take_turn(upto, self.options.pending_bytes_max) };
@@ -205,7 +202,7 @@ impl Shared {
                     progress.examined += blocks;
                     progress.removed += records;
                 }
-                Turn::Examine(first) => self.trim_block((number, upto), first, keep, budget, &mut progress)?,
+                Turn::Examine(first) => self.trim_block(number, upto, first, keep, budget, &mut progress)?,
             }
         }
         progress.more = true;
@@ -214,7 +211,8 @@ impl Shared {
 
     fn trim_block(
         &self,
-        (number, upto): Scoped,
+        number: u64,
+        upto: Revision,
         first: Place,
         keep: Keep<'_>,
         budget: usize,
@@ -235,7 +233,7 @@ impl Shared {
             history.advance(&[block]);
             return Ok(());
         }
-        let run = self.gather((number, upto), block, keep, budget, progress)?;
+        let run = self.gather(number, upto, block, keep, budget, progress)?;
         let before: usize = run.iter().map(|block| block.records).sum();
         let survivors = run.iter().flat_map(|block| &block.live).map(|record| Arc::new(record.detached()));
         let survivors: Vec<Arc<Record>> = survivors.collect();
@@ -250,7 +248,8 @@ impl Shared {
     /// The sparse block with those neighbours, left and right, whose survivors fit beside its own.
     fn gather(
         &self,
-        (number, upto): Scoped,
+        number: u64,
+        upto: Revision,
         block: Examined,
         keep: Keep<'_>,
         budget: usize,
@@ -315,6 +314,6 @@ impl BlockStore {
         budget: usize,
     ) -> Result<TrimProgress, Fault> {
         let _one = self.trimming.lock();
-        self.shared.trim((self.number, upto), keep, budget).inspect_err(|fault| self.shared.fail(fault))
+        self.shared.trim(self.number, upto, keep, budget).inspect_err(|fault| self.shared.fail(fault))
     }
 }

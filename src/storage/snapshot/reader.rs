@@ -1,10 +1,10 @@
 //! Reading a snapshot file as a stream: nothing is held but one buffer and the block handed out.
 
-use super::SnapshotMeta;
 use super::format::{
     COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, HEADER_FIXED_BYTES, block_crc, counts, meta_length, padding,
 };
-use super::writer::Temporary;
+use super::temporary::Temporary;
+use super::{SnapshotMeta, SnapshotSummary};
 use crate::model::{Fault, codec, limits};
 use crate::storage::disk::{Disk, DiskFile, read_fully};
 use crate::storage::panic_text;
@@ -16,17 +16,6 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::JoinHandle;
 
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// What a whole and right file holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SnapshotSummary {
-    pub meta: SnapshotMeta,
-    pub blocks: u64,
-    /// Bytes in the blocks, and of the file.
-    pub payload_bytes: u64,
-    pub file_bytes: u64,
-    pub digest: [u8; DIGEST_BYTES],
-}
 
 /// Reads the whole of a file and checks every block and the digest.
 ///

@@ -3,28 +3,10 @@
 //! Invariants: they end with their user, with its password, when they are revoked, and at their end; turning
 //! authentication off ends none. What is known of their use is as of a proposal now and then.
 
-use super::{AuthState, hashes, too_many};
+use super::{AuthState, Key, hashes, too_many};
 use crate::machine::state::hash::Sum;
 use crate::model::{AuthRefusal, KeyId, TokenHash, limits};
 use std::sync::Arc;
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Key {
-    pub(crate) name: Arc<str>,
-    pub(crate) user: Arc<str>,
-    /// Of the tables, when it was made.
-    pub(crate) revision: i64,
-    /// In log time, as the others.
-    pub(crate) created_ms: u64,
-    pub(crate) ends_ms: Option<u64>,
-    pub(crate) used_ms: Option<u64>,
-}
-
-impl Key {
-    pub(crate) fn counts(&self, now_ms: u64) -> bool {
-        self.ends_ms.is_none_or(|ends_ms| ends_ms > now_ms)
-    }
-}
 
 impl AuthState {
     /// One that has not ended.
@@ -40,7 +22,9 @@ impl AuthState {
     pub(super) fn create_key(
         &mut self,
         hash: TokenHash,
-        (name, user, ttl_ms): (&str, &str, Option<u64>),
+        name: &str,
+        user: &str,
+        ttl_ms: Option<u64>,
         now_ms: u64,
         sum: &mut Sum,
     ) -> Result<(), AuthRefusal> {

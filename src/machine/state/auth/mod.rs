@@ -11,7 +11,6 @@ mod keys;
 mod ranges;
 
 pub(in crate::machine) use image::PortableAuth;
-pub(crate) use keys::Key;
 
 use super::hash::Sum;
 use super::numbers::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
@@ -27,6 +26,25 @@ use std::sync::Arc;
 pub(super) const FIRST_REVISION: i64 = 1;
 /// Tokens that have run out and that one issue removes: more than one, so that the table shrinks.
 const EXPIRED_PER_ISSUE: usize = 16;
+
+/// A named token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub(crate) name: Arc<str>,
+    pub(crate) user: Arc<str>,
+    /// Of the tables, when it was made.
+    pub(crate) revision: i64,
+    /// In log time, as the others.
+    pub(crate) created_ms: u64,
+    pub(crate) ends_ms: Option<u64>,
+    pub(crate) used_ms: Option<u64>,
+}
+
+impl Key {
+    pub(crate) fn counts(&self, now_ms: u64) -> bool {
+        self.ends_ms.is_none_or(|ends_ms| ends_ms > now_ms)
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct AuthState {
@@ -253,7 +271,7 @@ impl AuthState {
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
                 if !(is_level_4 && hash.is_blank()) {
-                    self.issue((*hash, *ttl_ms), (user, *since), now_ms, sum)?;
+                    self.issue(*hash, *ttl_ms, user, *since, now_ms, sum)?;
                 }
                 if is_level_4 && let Some(user) = self.name_of(user) {
                     self.put_login(user, now_ms, sum);
@@ -278,7 +296,7 @@ impl AuthState {
                 Ok(())
             }
             AuthCommand::KeyCreate { hash, name, user, ttl_ms } => {
-                self.create_key(*hash, (name, user, *ttl_ms), now_ms, sum)
+                self.create_key(*hash, name, user, *ttl_ms, now_ms, sum)
             }
             AuthCommand::KeyDelete { id } => self.delete_key(*id, sum),
             AuthCommand::TokenEnd { hash } => {
@@ -476,8 +494,10 @@ fn permission_bytes(permission: &Permission) -> usize {
 impl AuthState {
     fn issue(
         &mut self,
-        (hash, ttl_ms): (TokenHash, u64),
-        (name, since): (&str, i64),
+        hash: TokenHash,
+        ttl_ms: u64,
+        name: &str,
+        since: i64,
         now_ms: u64,
         sum: &mut Sum,
     ) -> Result<(), AuthRefusal> {

@@ -1,0 +1,119 @@
+//! Begins new engines and empties sparse ones, when `generations` says that it is time.
+
+use super::generations::{BlockPlace, Generation, Rotation};
+use super::state::{Engines, State};
+use super::{Shared, engine_key};
+use crate::model::Fault;
+use crate::storage::engine::{Engine, EngineBatch};
+use crate::storage::record::Block;
+use std::sync::Arc;
+
+/// One chunk of copying; writes wait for it.
+const COPY_BLOCKS: usize = 16;
+const COPY_BYTES: u64 = 256 << 10;
+
+/// A block to copy, as the map had it.
+struct ToCopy {
+    place: BlockPlace,
+    id: u64,
+}
+
+/// A chunk to copy, from one engine to another.
+struct Copy {
+    blocks: Vec<ToCopy>,
+    from: (u64, Arc<dyn Engine>),
+    to: (u64, Arc<dyn Engine>),
+}
+
+impl Engines {
+    /// Whether there is something to copy.
+    pub(super) fn is_outgrown(&self, rotation: Option<&Rotation>) -> bool {
+        rotation.is_some_and(|rotation| self.generations.to_empty(rotation, self.content_bytes()).is_some())
+    }
+
+    /// A block has gone from an engine, and the engine too if it was the last.
+    pub(super) fn leave(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+        self.generations.remove(number, place, bytes);
+        self.retired.extend(self.generations.take_empty());
+    }
+}
+
+impl State {
+    fn next_to_copy(&self, rotation: &Rotation) -> Option<Copy> {
+        let from = self.engines.generations.to_empty(rotation, self.engines.content_bytes())?;
+        let mut bytes = 0;
+        let of_map = from.blocks.iter().filter_map(|place| Some((*place, self.block(*place)?)));
+        let chunk = of_map.take(COPY_BLOCKS).take_while(|(_, info)| {
+            let enough = bytes >= COPY_BYTES;
+            bytes += info.bytes;
+            !enough
+        });
+        let blocks = chunk.map(|(place, info)| ToCopy { place, id: info.id }).collect();
+        let ends = |generation: &Generation| (generation.number, Arc::clone(&generation.engine));
+        Some(Copy { blocks, from: ends(from), to: ends(self.engines.generations.newest()) })
+    }
+
+    fn copied(&mut self, copy: &Copy) {
+        for block in &copy.blocks {
+            // One that was trimmed meanwhile is in neither any more.
+            if let Some(bytes) = self.settled(block.place, block.id, copy.to.0) {
+                self.engines.generations.add(copy.to.0, block.place, bytes);
+                self.engines.leave(copy.from.0, block.place, bytes);
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Measures the newest engine's file, and begins the next engine if it is full.
+    pub(super) fn rotate(&self) -> Result<(), Fault> {
+        let Some(rotation) = &self.options.rotation else { return Ok(()) };
+        let (number, engine) = {
+            let state = self.state.lock();
+            let newest = state.engines.generations.newest();
+            (newest.number, Arc::clone(&newest.engine))
+        };
+        let file_bytes = engine.disk_bytes()?;
+        let is_full = {
+            let mut state = self.state.lock();
+            if state.engines.generations.newest.number != number {
+                return Ok(());
+            }
+            state.engines.generations.newest.file_bytes = file_bytes;
+            rotation.is_full(file_bytes, state.engines.generations.file_bytes())
+        };
+        if !is_full {
+            return Ok(());
+        }
+        let next = (rotation.factory)()?;
+        {
+            let mut state = self.state.lock();
+            if state.engines.generations.newest.number == number {
+                let number = state.engines.next_engine();
+                state.engines.generations.begin(Generation::new(number, next));
+                let empty = state.engines.generations.take_empty().collect::<Vec<_>>();
+                state.engines.retired.extend(empty);
+            }
+        }
+        engine.let_go()
+    }
+
+    /// Copies one chunk, if anything is to be copied.
+    pub(super) fn copy_step(&self) -> Result<(), Fault> {
+        let Some(rotation) = &self.options.rotation else { return Ok(()) };
+        let Some(copy) = self.state.lock().next_to_copy(rotation) else { return Ok(()) };
+        let mut batch = EngineBatch::new();
+        for block in &copy.blocks {
+            let missing =
+                || Fault::corrupt("the engine", format!("the block of history at {:?} is missing", block.place.1));
+            let bytes = copy.from.1.get(&engine_key(block.id))?.ok_or_else(missing)?;
+            if Block::open(bytes.clone())?.first() != block.place.1 {
+                return Err(missing());
+            }
+            batch.push((engine_key(block.id), bytes));
+        }
+        self.commit(&*copy.to.1, batch)?;
+        self.state.lock().copied(&copy);
+        Ok(())
+    }
+}

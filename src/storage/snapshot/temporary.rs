@@ -1,0 +1,106 @@
+//! A snapshot file while it is written, before it has its final name.
+
+use super::{Inner, SnapshotMeta, SnapshotSummary};
+use crate::model::Fault;
+use crate::storage::disk::{DiskFile, PART_BYTES};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Makes all of a file's bytes durable before its name is.
+fn flush_before_publishing(file: &dyn DiskFile) -> Result<(), Fault> {
+    file.sync_data().map_err(|error| Fault::io("flush a snapshot", &error))
+}
+
+/// A file under a temporary name, removed unless it was published.
+#[derive(Debug)]
+pub(super) struct Temporary {
+    pub(super) inner: Arc<Inner>,
+    pub(super) path: PathBuf,
+    pub(super) file: Arc<dyn DiskFile>,
+    offset: u64,
+    /// Written out up to here, at least.
+    flushed: u64,
+    buffer: Vec<u8>,
+    published: AtomicBool,
+}
+
+impl Temporary {
+    pub(super) fn create(inner: Arc<Inner>) -> Result<Self, Fault> {
+        let path = inner.temporary_path();
+        let file = inner.disk.create(&path).map_err(|error| Fault::io("create a snapshot", &error))?;
+        Ok(Self {
+            inner,
+            path,
+            file,
+            offset: 0,
+            flushed: 0,
+            buffer: Vec::with_capacity(BUFFER_BYTES),
+            published: AtomicBool::new(false),
+        })
+    }
+
+    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+        if self.buffer.len() + bytes.len() > BUFFER_BYTES {
+            self.drain()?;
+        }
+        if bytes.len() >= BUFFER_BYTES {
+            return self.write_out(bytes);
+        }
+        self.buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    /// Bytes written so far.
+    pub(super) fn position(&self) -> u64 {
+        self.offset + u64::try_from(self.buffer.len()).unwrap_or(u64::MAX)
+    }
+
+    pub(super) fn drain(&mut self) -> Result<(), Fault> {
+        let buffer = std::mem::take(&mut self.buffer);
+        self.write_out(&buffer)?;
+        self.buffer = buffer;
+        self.buffer.clear();
+        Ok(())
+    }
+
+    fn write_out(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+        self.file.write_at(bytes, self.offset).map_err(|error| Fault::io("write a snapshot", &error))?;
+        self.offset += u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        if self.offset - self.flushed < PART_BYTES {
+            return Ok(());
+        }
+        // The log is on the same disk, and its syncs would wait for all of a large file.
+        self.flushed = self.offset;
+        let synced = (self.inner.courtesy.take_turns)(&|| self.file.sync_data());
+        synced.map_err(|error| Fault::io("write out a snapshot", &error))
+    }
+
+    pub(super) fn flush(&mut self) -> Result<(), Fault> {
+        self.drain()?;
+        flush_before_publishing(&*self.file)
+    }
+
+    pub(super) fn stage(&self, digest: &[u8; 32]) -> Result<(), Fault> {
+        self.inner.stage(&self.path, &self.file, digest)?;
+        self.published.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+
+    pub(super) fn publish(&self, meta: &SnapshotMeta) -> Result<SnapshotSummary, Fault> {
+        let summary = self.inner.publish(&self.path, &self.file, meta)?;
+        self.published.store(true, Ordering::SeqCst);
+        Ok(summary)
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        if !self.published.load(Ordering::SeqCst) {
+            // Best effort: what is left is removed at the next start. Gone already if the rename was done.
+            drop(self.inner.disk.remove(&self.path));
+        }
+    }
+}
