@@ -5,8 +5,12 @@
 //! < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`; `tests/tidy.rs` fails if one does not. The
 //! program that this is the server of has its root in `program.rs`.
 
+// The future of a gRPC call nests deeper than the compiler's default limit.
+#![recursion_limit = "256"]
+
 pub mod api;
 pub mod backup;
+mod compat;
 pub mod env;
 pub mod machine;
 pub mod model;

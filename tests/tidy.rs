@@ -17,7 +17,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("storage", &["model"]),
     ("machine", &["model", "storage"]),
     ("watch", &["model", "env", "telemetry", "machine"]),
-    ("raft", &["model", "env", "telemetry", "storage", "machine", "watch"]),
+    ("raft", &["model", "env", "telemetry", "storage", "machine"]),
     ("backup", &["model", "env", "telemetry", "net", "storage", "machine", "raft"]),
     ("service", &["model", "env", "telemetry", "net", "storage", "machine", "watch", "raft"]),
     ("peer", &["model", "env", "telemetry", "net", "raft"]),
@@ -50,8 +50,8 @@ const PARTS: &[(&str, &[&str])] = &[
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle"]),
 ];
 
-/// The roots of the packages, and what runs before they are compiled.
-const NO_MODULES: &[&str] = &["lib", "program", "build"];
+/// The roots of the packages, their build script, and the old names of public items.
+const NO_MODULES: &[&str] = &["lib", "program", "build", "compat"];
 
 /// Where each foreign library may be named. A path that ends in `/` is a folder.
 const HOMES: &[(&str, &[&str])] = &[
@@ -821,7 +821,7 @@ mod self_tests {
             &[
                 ("src/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
                 ("src/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
-                ("src/raft/apply.rs", "use crate::watch::Hub; use super::super::machine::View;"),
+                ("src/service/kv.rs", "use crate::watch::Hub; use super::super::machine::View;"),
                 ("src/machine/kv/put.rs", "use super::super::watch;"),
                 ("src/main.rs", "fn main() { tenure_cli::cli::run() }"),
                 ("src/storage/tests/soak.rs", "use crate::env::SystemClock;"),

@@ -33,7 +33,7 @@ pub(super) fn namespace(
     let header = headers.get_all(NAMESPACE_HEADER).into_iter().map(|name| String::from_utf8_lossy(name.as_bytes()));
     let header = header.map(|name| ("`Tenure-Namespace`", Arc::from(name)));
     let port = extensions.get::<Port>().map(|Port(name)| ("the port", Arc::clone(name)));
-    let by_host = state.options.namespace_domain.is_some() || state.service.has_namespace_hosts();
+    let by_host = state.options.namespace_domain.is_some() || state.service.namespace_table().has_hosts();
     let of = |host: &str| of_host(host, state);
     let named = || Some(("the host name", of(host(uri, headers)?)?));
     let shaken = || Some(("the name in the TLS handshake", of(&extensions.get::<ServerName>()?.0)?));
@@ -62,7 +62,11 @@ pub(super) fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> 
 /// Its own host names come first: they may be below the domain, too.
 fn of_host(host: &str, state: &State) -> Option<Arc<str>> {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_end_matches('.').to_ascii_lowercase();
-    state.service.namespace_of_host(&name).or_else(|| below(&name, state.options.namespace_domain.as_deref()?))
+    state
+        .service
+        .namespace_table()
+        .find_by_host(&name)
+        .or_else(|| below(&name, state.options.namespace_domain.as_deref()?))
 }
 
 fn below(host: &str, domain: &str) -> Option<Arc<str>> {

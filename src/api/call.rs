@@ -155,7 +155,7 @@ impl Call {
                 admission.cover(bytes);
                 admission
             }
-            None => self.service.charge(bytes),
+            None => self.service.admission().charge(bytes),
         }
     }
 
@@ -210,8 +210,8 @@ impl Call {
 
 /// Takes part of the member's budget for bytes in flight.
 pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
-    service.admit(bytes).map_err(|failure| {
-        let (taken, limit) = (service.admitted_bytes(), service.admission_limit());
+    service.admission().admit(bytes).map_err(|failure| {
+        let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
         let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
         Problem::new(Code::Throttled, detail).hint("retry, or raise `admission-bytes`; namespaces share it")
     })

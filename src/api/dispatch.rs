@@ -104,7 +104,7 @@ fn answer(state: &Arc<State>, api: &Arc<EtcdApi>, router: &Router, request: Requ
     if request.extensions().get::<Unprotected>().is_some() {
         return Box::pin(ready(refuse_plaintext(state, &request)));
     }
-    if let Some(why) = state.service.why_out_of_service()
+    if let Some(why) = state.service.health().why_out_of_service()
         && !ABOUT_THE_PROCESS.contains(&request.uri().path())
     {
         return Box::pin(ready(refuse_out_of_service(state, &request, why)));
@@ -259,7 +259,7 @@ async fn identify(
     };
     // A namespace's own users may see what it holds.
     let in_path = (operation == Operation::NamespaceGet).then(|| uri.path().rsplit('/').next()).flatten();
-    let in_path = in_path.filter(|name| state.service.knows_namespace(name));
+    let in_path = in_path.filter(|name| state.service.namespace_table().contains(name));
     let named = named.as_deref().or(in_path);
     if right.reach != Reach::Namespace && addressed::is_beside(named) && query::namespace(uri.query())?.is_none() {
         let problem = format!("{} is the cluster's, and not at an address of a namespace", uri.path());
@@ -389,7 +389,7 @@ fn fail(state: &State, mut problem: Problem, request_id: &str, mutates: bool, pr
     let header = problem.take_header().unwrap_or_else(|| state.service.header());
     let around = Around { mutates, revision: Some(header.revision), request_id, pretty };
     if matches!(problem.code(), Code::NoLeader | Code::Timeout) {
-        problem.for_want_of(&state.service.missing());
+        problem.for_want_of(&state.service.health().missing_voters());
     }
     if problem.code() == Code::Internal {
         tracing::error!(request_id, "a request failed inside");

@@ -81,7 +81,7 @@ impl Guard<'_> {
         let named = self.named.filter(|_| is_in_namespace);
         if self.right.admits == Admits::Anybody {
             let service = match named {
-                Some(name) => state.service.open(name).await.map_err(Unidentified::Namespace)?,
+                Some(name) => state.service.login().enter_public(name).await.map_err(Unidentified::Namespace)?,
                 None => state.service.clone(),
             };
             return Ok(Identified { caller: Caller::Anonymous, service, token_ends_ms: None, permission: Ok(()) });
@@ -96,10 +96,10 @@ impl Guard<'_> {
             credentials.note_in(trail);
         }
         let home = home.and_then(|name| name.to_str().ok());
-        let entered = state.service.try_enter(named, home, credentials.shown(), client(self.extensions)).await;
+        let entered = state.service.login().try_enter(named, home, credentials.shown(), client(self.extensions)).await;
         let (Bearer { caller, ends_ms }, entered) = entered.map_err(Unidentified::Entry)?;
         if let Some(trail) = self.trail {
-            entered.audit_caller(trail, &caller, credentials.shown());
+            entered.login().audit_caller(trail, &caller, credentials.shown());
         }
         let service = if is_in_namespace { entered } else { state.service.clone() };
         if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
@@ -116,8 +116,9 @@ impl Guard<'_> {
             Protocol::Etcd => TIMEOUT_ETCD_MS,
         });
         // What any user may see of the cluster is open to a namespace's users too.
-        let home = (admits == Admits::Users && reach == Reach::Cluster).then(|| service.find_home(caller));
-        home.as_ref().unwrap_or(service).admit_for_duty(caller, admits, is_on_call_duty, timeout).await?;
+        let home =
+            (admits == Admits::Users && reach == Reach::Cluster).then(|| service.namespace_table().find_home(caller));
+        home.as_ref().unwrap_or(service).auth().admit_for_duty(caller, admits, is_on_call_duty, timeout).await?;
         // A namespace's root is not an operator of the cluster, however the namespace was named.
         if admits == Admits::Operators && service.namespace().is_some() {
             return Err(Rejection::PermissionDenied(Need::Operate).into());

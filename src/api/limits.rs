@@ -22,7 +22,10 @@ const SMALLER_REVERT: &str = "revert the prefixes below this one, one at a time"
 pub(super) fn explain_entry(refusal: EntryRefusal) -> Problem {
     match refusal {
         EntryRefusal::OverRate(service) => {
-            let (name, limit) = (service.namespace().map_or("", |name| name), service.limits().requests.unwrap_or(0));
+            let (name, limit) = (
+                service.namespace().map_or("", |name| name),
+                service.namespace_table().own_limits().requests.unwrap_or(0),
+            );
             let detail = format!("namespace {name}: the limit of {limit} requests a second is reached on this member");
             Problem::new(Code::Throttled, detail).hint(format!("slow down, or {}", raise(&service, "requests")))
         }
@@ -64,7 +67,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
             "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested one gets what its parents leave of it"
         )),
         Rejection::QuotaExceeded { quota_bytes } => {
-            let stats = service.stats();
+            let stats = service.namespace_table().own_stats();
             let (used, history) = (stats.used_bytes, stats.retained_bytes);
             let raise = if service.namespace().is_some() { raise(service, "bytes") } else { "raise `quota-bytes` on all members".to_owned() };
             problem
@@ -74,7 +77,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
         Rejection::DiskFull => problem.hint("free space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and deletes go on"),
         Rejection::LimitReached { what: TooMany::Namespaces, .. } => problem.hint("delete a namespace that you no longer need; this limit is fixed"),
         Rejection::LimitReached { what, .. } => {
-            let stats = service.stats();
+            let stats = service.namespace_table().own_stats();
             let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
             problem
                 .reword(format!("{rejection}: there are {count}, and this request adds more"))
@@ -119,7 +122,7 @@ fn too_many_passwords(problem: Problem) -> Problem {
 
 fn explain_streams(problem: Problem, service: &Service) -> Problem {
     let fixed = if service.namespace().is_some() { WATCH_STREAMS_BESIDE } else { WATCH_STREAMS_MAX } as u64;
-    let (limit, remedy) = match service.limits().watches.filter(|limit| *limit < fixed) {
+    let (limit, remedy) = match service.namespace_table().own_limits().watches.filter(|limit| *limit < fixed) {
         Some(limit) => (limit, raise(service, "watches")),
         None => (fixed, "use another member; this limit is fixed".to_owned()),
     };

@@ -30,12 +30,12 @@ pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
         trail.note_target(kind, &name);
     }
     if call.service.namespace().is_none()
-        && let Some(home) = call.service.find_home(&call.caller).namespace()
+        && let Some(home) = call.service.namespace_table().find_home(&call.caller).namespace()
     {
         return problem.hint(format!("you are a user of the namespace {home}, and this needs a user of the cluster"));
     }
-    let roles = call.service.list_caller_roles(&call.caller);
-    let mut rules = call.service.list_role_rules(&roles);
+    let roles = call.service.rbac().list_caller_roles(&call.caller);
+    let mut rules = call.service.rbac().list_rules(&roles);
     let shown: Vec<String> = rules.by_ref().take(RULES_SHOWN_MAX).map(|rule| rule.to_string()).collect();
     let more = if rules.next().is_some() { "; `tenure whoami` lists the rest" } else { "" };
     if shown.is_empty() {

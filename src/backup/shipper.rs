@@ -16,7 +16,7 @@ use super::rebuild;
 use super::seal::{self, Seal};
 use super::segment::Content;
 use crate::env::{Clock, TaskSet, unhurried};
-use crate::raft::{Consensus, is_restore, log_time};
+use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
@@ -239,12 +239,15 @@ impl Shipper {
             self.note(&mut work.troubles.lock().log, sent.as_ref().err());
             match sent {
                 Ok(Shipped { last, has_more }) => {
+                    let has_moved = last >= next;
                     next = last.saturating_add(1);
                     pause = RETRY_MIN;
 
                     // What came meanwhile is no older than this part's beginning.
                     let is_behind = applied.borrow().covers(next);
-                    work.troubles.lock().behind_since = is_behind.then_some(begun);
+                    if has_moved || !is_behind {
+                        work.troubles.lock().behind_since = is_behind.then_some(begun);
+                    }
                     if !has_more {
                         let took = self.clock.monotonic().saturating_sub(begun);
                         tokio::time::sleep(GATHER.saturating_sub(took)).await;
@@ -260,7 +263,7 @@ impl Shipper {
 
     /// Sends one segment of entries, starting at `next`.
     async fn ship(&self, work: &Term, next: u64, bytes_max: usize) -> Result<Shipped, BackupError> {
-        let progress = *self.consensus.reads().watch_applied().borrow();
+        let progress = self.measure_progress();
         let applied = progress.applied.map_or(0, |at| at.index);
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
             // The log was let go before it could be sent, or another wrote there by the same cluster's name.
@@ -283,6 +286,12 @@ impl Shipper {
         self.put_segment(self.seal(work).await?, &segment, &content).await?;
         work.shipped.store(last, Ordering::Relaxed);
         Ok(Shipped { last, has_more: applied > last })
+    }
+
+    /// The state of `default`. Its position and revision always match, also while it applies a long command.
+    fn measure_progress(&self) -> Progress {
+        let view = self.consensus.reader().view();
+        Progress { applied: view.applied(), revision: view.revision(), now_ms: view.now_ms() }
     }
 
     async fn put_segment(&self, seal: &Seal, segment: &Segment, content: &Content) -> Result<(), BackupError> {

@@ -25,9 +25,10 @@ mod trial;
 mod trim;
 mod writer;
 
+pub use crate::compat::machine::*;
 pub use apply::{Applied, Outcome, validate};
 pub(crate) use image::restore::verify::{Spill, Verified};
-pub use namespaces::{AppliedAll, Away, Back, Elsewhere, Images, Machines, Readers, concerns};
+pub use namespaces::{AppliedEntry, Away, Back, Changes, Images, Machines, Readers, concerns};
 pub(crate) use read::{AccountChange, Coverage, Demand, Holdings, QueueOrder, Queued, RoleCoverage};
 pub use read::{
     Authorized, Credentials, KeyInfo, LeaseInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife, UserInfo,

@@ -29,13 +29,10 @@ impl View {
         root.values = Arc::new(Values::apart(Arc::clone(&root.values.store)));
         let mut machine = Machine::from_root(root);
         let mut events = Vec::new();
-        let outcome = match &self.cluster {
-            Some((namespace, cluster)) => {
-                machine.root.numbers.feature_level = cluster.numbers.feature_level;
-                machine.apply_in((*namespace, cluster), proposal, &mut events)?
-            }
-            None => machine.apply_proposal(proposal, &mut events)?,
-        };
+        if let Some(scope) = &self.scope {
+            machine.root.numbers.feature_level = scope.cluster.feature_level;
+        }
+        let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
         Ok(Trial { outcome, events })
     }
 }

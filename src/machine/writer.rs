@@ -114,9 +114,7 @@ impl Machine {
     }
 
     pub(super) fn advance(&mut self, at: LogPosition) -> Result<(), Fault> {
-        if let Some(last) = self.root.applied.filter(|last| last.index >= at.index) {
-            return Err(Fault::Invariant(format!("log entry {} was applied after {}", at.index, last.index)));
-        }
+        ensure_in_order(self.root.applied, at)?;
         self.root.applied = Some(at);
         self.publish();
         Ok(())
@@ -127,9 +125,13 @@ impl Machine {
     }
 
     /// Takes over the state of a machine made from an image. Readers of this machine go on with it.
-    pub fn install(&mut self, restored: Self) {
-        let published = self.published.clone();
-        *self = Self { published, ..restored };
+    pub fn install(&mut self, mut restored: Self) {
+        restored.take_over_readers(self);
+        *self = restored;
+    }
+
+    pub(super) fn take_over_readers(&mut self, former: &Self) {
+        self.published = Arc::clone(&former.published);
         self.publish();
     }
 
@@ -153,6 +155,13 @@ impl Machine {
     #[must_use]
     pub fn reader(&self) -> Reader {
         Reader::new(self.published.clone())
+    }
+}
+
+pub(super) fn ensure_in_order(last: Option<LogPosition>, at: LogPosition) -> Result<(), Fault> {
+    match last.filter(|last| last.index >= at.index) {
+        Some(last) => Err(Fault::Invariant(format!("log entry {} was applied after {}", at.index, last.index))),
+        None => Ok(()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Who asks. Travels inside every proposal, because rights are decided in apply.
 
 use super::NamespaceId;
+use super::namespace::DEFAULT_ID;
 use serde::{Deserialize, Serialize};
 
 /// The identity behind a request. With authorisation off everybody is `Anonymous`.
@@ -10,17 +11,43 @@ pub enum Caller {
     Anonymous,
     /// The cluster itself: lease expiry, automatic compaction.
     System,
-    /// A named user, authenticated at this revision of the auth tables: a later change of the user's
-    /// password, or another user of that name, makes it void.
+    /// A user of `default`. The log tells it apart from `Tenant`; code should use `Caller::user` and `Caller::account`.
     User { name: String, auth_revision: i64 },
     /// Somebody whom an identity provider knows, with the roles that this gives. Only from the feature level on that has
     /// owners of leases.
     External { name: String, roles: Vec<String> },
-    /// As `User`, by a namespace's own tables.
+    /// A user of any other namespace.
     Tenant { namespace: NamespaceId, name: String, auth_revision: i64 },
 }
 
+/// A user of any namespace.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Account<'a> {
+    pub(crate) namespace: NamespaceId,
+    pub(crate) name: &'a str,
+    /// The revision of users and roles at which the user was authenticated. A later password change, or a new user of
+    /// the same name, invalidates the caller.
+    pub(crate) auth_revision: i64,
+}
+
 impl Caller {
+    pub(crate) fn user(namespace: NamespaceId, name: String, auth_revision: i64) -> Self {
+        match namespace {
+            DEFAULT_ID => Self::User { name, auth_revision },
+            _ => Self::Tenant { namespace, name, auth_revision },
+        }
+    }
+
+    pub(crate) fn account(&self) -> Option<Account<'_>> {
+        match *self {
+            Self::User { ref name, auth_revision } => Some(Account { namespace: DEFAULT_ID, name, auth_revision }),
+            Self::Tenant { namespace, ref name, auth_revision } if namespace != DEFAULT_ID => {
+                Some(Account { namespace, name, auth_revision })
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::User { name, .. } | Self::External { name, .. } | Self::Tenant { name, .. } => Some(name),

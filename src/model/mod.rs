@@ -25,6 +25,7 @@ pub(crate) mod rule;
 mod shell;
 
 pub use auth::{Access, AuthCommand, AuthRefusal, KeyId, Need, PasswordHash, Permission, ROOT, ReadyRole, TokenHash};
+pub(crate) use caller::Account;
 pub use caller::Caller;
 pub use claim::{ClaimKind, ClaimName, Fence};
 pub use command::{
@@ -34,7 +35,7 @@ pub use command::{
 pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
 pub use failure::{Failure, Fault, Outcome, Rejection, Why};
 pub use key::{HIDDEN_PREFIX, KeyRange};
-pub use namespace::{NamespaceCommand, NamespaceId, NamespaceLimits};
+pub use namespace::{NamespaceCommand, NamespaceLimits};
 pub use position::LogPosition;
 pub use rate::Rate;
 pub use read::{
@@ -50,3 +51,6 @@ pub type Revision = i64;
 
 /// A lease's id: random, positive, chosen by the proposer. 0 means "no lease".
 pub type LeaseId = i64;
+
+/// A namespace's id. It is never used twice.
+pub type NamespaceId = u64;

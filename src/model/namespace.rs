@@ -1,10 +1,8 @@
 //! Namespaces: whole stores beside the default one, in the same log.
 
+pub use super::NamespaceId;
 use super::{Rejection, limits};
 use serde::{Deserialize, Serialize};
-
-/// A namespace's number, which is never used twice.
-pub type NamespaceId = u64;
 
 /// The number and the name of the one that is always there.
 pub const DEFAULT_ID: NamespaceId = 0;

@@ -2,8 +2,8 @@
 //!
 //! Invariant: the rules that `list_rules` returns are stored as the same permissions again. It must not know JSON.
 
-use super::key::prefix_end;
-use super::{Access, ClaimKind, ClaimName, KeyRange, Permission};
+use super::key::{RATE_LIMIT_PREFIX, prefix_end};
+use super::{Access, ClaimKind, ClaimName, KeyRange, Need, Permission};
 use bytes::Bytes;
 use std::fmt;
 
@@ -148,7 +148,43 @@ impl fmt::Display for Target {
     }
 }
 
-pub(super) fn show_key(key: &[u8]) -> String {
+impl fmt::Display for Need {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read(keys) => write_right(f, "read", keys),
+            Self::Write(keys) => write_right(f, "write", keys),
+            Self::Lease(id) => {
+                write!(f, "the lease {id:x} to be one's own, or the right to write every key that is attached to it")
+            }
+            Self::LeaseKeys(id) => write!(f, "the right to read every key that is attached to lease {id:x}"),
+            Self::Session(id) => {
+                write!(f, "the lease {id:x} to be one's own, or the right to read every key that is attached to it")
+            }
+            Self::Grant => f.write_str("a user"),
+            Self::Administer => f.write_str("the role root"),
+            Self::Operate => f.write_str("the role root or operator"),
+            Self::Backup => f.write_str("the role root or backup"),
+            Self::User(name) => write!(f, "the role root, or to be user {name}"),
+            Self::Role(name) => write!(f, "the role root, or the role {name}"),
+            Self::Namespace(_) => f.write_str("a user of that namespace, or the cluster's role root"),
+        }
+    }
+}
+
+/// Names the right to some keys as `tenure role` grants it.
+fn write_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt::Result {
+    if let Some(name) = keys.single_key().and_then(|key| key.strip_prefix(RATE_LIMIT_PREFIX.as_bytes())) {
+        return write!(f, "the right to use the rate limit {} (--ratelimit)", show_key(name));
+    }
+    match Target::from_range(keys) {
+        target @ Target::Keys(_) => write!(f, "the right to {action} {target}"),
+        target @ Target::Claims { kind, .. } => {
+            write!(f, "a right to {target} (--take-{0} for your own claims, --{0} for everybody's)", kind.singular())
+        }
+    }
+}
+
+fn show_key(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
         Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
         _ => key.escape_ascii().to_string(),

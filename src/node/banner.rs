@@ -8,7 +8,7 @@ use serde_json::json;
 
 #[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
 pub(super) fn banner(config: &Checked, listener: &Listener, service: &Service, is_json: bool, wall_ms: u64) {
-    let (address, status, auth) = (listener.address(), service.status(), service.is_auth_enabled());
+    let (address, status, auth) = (listener.address(), service.health().status(), service.auth().is_enabled());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
     let (is_local, is_safe) = (address.ip().is_loopback(), mode == Some(TlsMode::Require));
     let tls = match mode {

@@ -159,7 +159,7 @@ impl PortTls {
         let [own, others] = self.usages;
         let authorities = served.client_authorities.iter().map(|about| end(others, about));
         let ends = std::iter::once(end(own, &served.own)).chain(authorities).collect();
-        service.note_certificates(own, Certificates { ends, failure });
+        service.health().set_certificates(own, Certificates { ends, failure });
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
             silent = Duration::ZERO;
             if told.missing.take().is_some() {
                 tracing::info!("there is a quorum again");
-                service.note_missing(Vec::new());
+                service.health().set_missing_voters(Vec::new());
             }
             let was_offered = leader == state.id && consensus.leader().take_offer();
             told.leader(leader, state.term, leader == state.id, was_offered);
@@ -53,14 +53,14 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
             // Somebody may have been elected while all were asked.
             if consensus.state().leader.is_none() {
                 told.quorum_lost(&missing);
-                service.note_missing(missing);
+                service.health().set_missing_voters(missing);
             }
         }
     }
 }
 
 fn known(service: &Service) -> BTreeMap<u64, KnownMember> {
-    service.members().into_iter().map(|member| (member.id, member)).collect()
+    service.membership().list().into_iter().map(|member| (member.id, member)).collect()
 }
 
 impl Told {

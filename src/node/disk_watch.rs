@@ -64,7 +64,7 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
                 metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
                 metrics.disk_reserve.set(i64::try_from(mark).unwrap_or(i64::MAX));
                 low = space.free < if low { mark.saturating_mul(2) } else { mark };
-                service.note_disk(low, space, used);
+                service.disk().note_usage(low, space, used);
             }
             Err(error) => tracing::warn!(%error, "cannot read the free space of the data directory"),
         }

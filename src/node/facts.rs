@@ -21,7 +21,7 @@ const ALARMS: [&str; 10] = [
 ];
 
 pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
-    let status = service.status();
+    let status = service.health().status();
     // A leader that no quorum follows hears nobody, and says nothing of who is up.
     let states = if status.is_leader { consensus.roster().local_states() } else { None };
     let followed = states.into_iter().flatten().map(|state| Followed {

@@ -91,7 +91,7 @@ impl Parts {
             }
             "quota-bytes" => {
                 let context = Context::system(QUOTA_WITHIN);
-                let set = self.service.set_quota(&context, new.quota_bytes).await;
+                let set = self.service.settings().set_quota(&context, new.quota_bytes).await;
                 set.map_err(|failure| failure.to_string())?;
                 now.quota_bytes = new.quota_bytes;
             }
@@ -100,7 +100,7 @@ impl Parts {
                 now.auto_compact = new.auto_compact;
             }
             "admission-bytes" => {
-                self.service.set_admission(new.admission_bytes);
+                self.service.admission().set_limit(new.admission_bytes);
                 now.admission_bytes = new.admission_bytes;
             }
             "disk-stall-abort" => {

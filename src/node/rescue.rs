@@ -54,7 +54,7 @@ async fn answer(mut stream: UnixStream, service: &Service) -> io::Result<()> {
                 || Request { api: "host", operation: "auth_reset_root", administers: true, ..Request::default() };
             let trail = service.audit().begin(request);
             let context = Context { trail: trail.clone(), ..Context::system(WITHIN) };
-            let reset = service.reset_root(&context, Password::new(password.into())).await;
+            let reset = service.accounts().reset_root(&context, Password::new(password.into())).await;
             if let Some(trail) = trail {
                 trail.came(Came::Host, None);
                 trail.ended(if reset.is_ok() { Ending::Done } else { Ending::Failed }, "");

@@ -300,7 +300,7 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
             );
         }
         twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_SILENCE);
-        service.set_split_alarm(twin_heard_at.is_some());
+        service.health().set_split_alarm(twin_heard_at.is_some());
         tokio::time::sleep(WATCH_PAUSE).await;
     }
 }

@@ -99,12 +99,12 @@ impl Supervisor {
     async fn tell_when_it_serves(&self, service: &Service) {
         loop {
             let led = async {
-                while service.leader_id().is_none() {
+                while service.membership().leader_id().is_none() {
                     sleep(PAUSE).await;
                 }
             };
             self.patiently(led).await;
-            let checks = service.readiness(READ).await;
+            let checks = service.health().check_readiness(READ).await;
             if checks.iter().all(|check| !check.vital || check.result.is_ok()) {
                 self.has_started.store(true, Ordering::Relaxed);
                 return self.say("READY=1\nSTATUS=Serving").await;

@@ -62,10 +62,10 @@ pub(super) fn start_service(
             },
         },
     );
-    service.set_password_policy(config.password_policy());
-    service.set_namespace_ports(config.listen_namespace.clone());
+    service.passwords().set_policy(config.password_policy());
+    service.ports().set_own(config.listen_namespace.clone());
     if let Some(reason) = out_of_service {
-        service.take_out_of_service(reason);
+        service.health().take_out_of_service(reason);
     }
     Services { service, audit }
 }
@@ -157,7 +157,7 @@ fn build_shipper(node: &Node, raft: &Raft, service: Service, place: Place, backu
         clock: node.clock.clone(),
         metrics: node.metrics.clone(),
         tasks: node.tasks.clone(),
-        told: Arc::new(move |trouble| service.note_backup(trouble)),
+        told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
     }
 }
 
@@ -194,7 +194,7 @@ fn register_collectors(node: &Node, registry: &mut Registry, service: &Service, 
     telemetry::process::register(registry);
     let serving = service.clone();
     telemetry::certificates::register(registry, move || {
-        let ends = serving.certificates().ends;
+        let ends = serving.health().certificates().ends;
         let first = |usage| {
             let of_usage = ends.iter().filter(|certificate| certificate.usage == usage);
             of_usage.filter_map(|certificate| u64::try_from(certificate.ends).ok()).min().unwrap_or_default()
@@ -202,7 +202,7 @@ fn register_collectors(node: &Node, registry: &mut Registry, service: &Service, 
         CertificateEnds { server: first("server"), client_authorities: first("client-ca"), peer: first("peer") }
     });
     let lagging = service.clone();
-    telemetry::watch::register(registry, move || lagging.watch_lag());
+    telemetry::watch::register(registry, move || lagging.watches().measure_lag());
     let (known, others) = (service.clone(), consensus.clone());
     let facts = move || facts::of(&known, &others);
     telemetry::member::register(registry, metrics.peers.clone(), facts.clone());

@@ -83,10 +83,10 @@ pub(super) struct Guard {
 impl Guard {
     pub(super) async fn run(self) {
         let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
-        while self.service.why_out_of_service().is_none() {
+        while self.service.health().why_out_of_service().is_none() {
             let was_alarmed =
                 std::mem::replace(&mut is_alarmed, tokio::time::timeout(ALARM_LASTS, visits.changed()).await.is_ok());
-            self.service.set_wrong_cluster_alarm(is_alarmed);
+            self.service.health().set_wrong_cluster_alarm(is_alarmed);
             let visit = visits.borrow_and_update().clone().filter(|_| is_alarmed && !was_alarmed);
             let Some(Expectation { cluster_id, name }) = visit else { continue };
             let problem = format!(
@@ -102,12 +102,12 @@ impl Guard {
     }
 
     fn is_established(&self) -> bool {
-        !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.has_users()
+        !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.accounts().has_users()
     }
 
     async fn stop_serving(&self, reason: String) {
         tracing::error!("{reason}");
-        self.service.take_out_of_service(reason.clone());
+        self.service.health().take_out_of_service(reason.clone());
         self.disconnect.cancel();
         let dir = self.data_dir.clone();
         let saved = self.tasks.blocking(move || {

@@ -102,7 +102,7 @@ impl Backups<'_> {
             // One at a time, because each image is a file on this disk until it has been fetched.
             let turn = tokio::time::timeout(context.timeout, self.state.imaging.acquire()).await;
             let _turn = turn.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
-            self.core.parts().consensus.image_of(self.core.namespace.id).await?
+            self.core.parts().consensus.storage().export_namespace(self.core.namespace.id).await?
         };
         let length = raw.length();
         let (sender, chunks) = tokio::sync::mpsc::channel(CHUNKS_AHEAD);
@@ -126,7 +126,7 @@ impl Backups<'_> {
     }
 
     async fn snapshot_all_namespaces(self, context: &Context) -> Result<(Revision, RawSnapshot), Failure> {
-        let at = self.core.parts().consensus.trigger_snapshot(context.timeout).await?;
+        let at = self.core.parts().consensus.storage().write_snapshot(context.timeout).await?;
         let (store, tasks) = (&self.core.parts().snapshots, &self.core.parts().tasks);
         let (store, id) = (store.clone(), SnapshotId { index: at.index, term: at.term });
         let opened = tasks.blocking(move || Ok((store.read(id)?.meta().revision, store.raw(id)?))).await;
@@ -183,12 +183,12 @@ impl Backups<'_> {
         let (policy, namespace) = (LeasePolicy::from_flag(keep_leases), self.service.namespace().map(|name| &**name));
         let inspect = |backup: &Machines| (backup.reader().view().now_ms(), backup.count_left_out(policy, namespace));
         let (staged, (backup_ms, left_out)) =
-            consensus.stage_and_inspect(verified, self.core.namespace.id, inspect).await?;
+            consensus.restores().stage(verified, self.core.namespace.id, inspect).await?;
         let may_open = without_auth || staged.auth_enabled;
         let stage_on_others = async {
             self.ensure_auth_stays_on(context, may_open).await?;
-            let missing = consensus.stage_where_possible(&staged).await?;
-            if let Err(failure) = consensus.ensure_staged_enough(&missing) {
+            let missing = consensus.restores().stage_on_others(&staged).await?;
+            if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
                 return Err(RestoreFailure { failure, missing });
             }
             // That may have taken minutes.
@@ -198,7 +198,7 @@ impl Backups<'_> {
         let missing = match stage_on_others.await {
             Ok(missing) => missing,
             Err(failure) => {
-                consensus.unstage(staged.digest).await;
+                consensus.restores().unstage(staged.digest).await;
                 return Err(failure);
             }
         };
@@ -225,7 +225,7 @@ impl Backups<'_> {
     pub(super) async fn activate_as_leader(self, policy: LeasePolicy, digest: [u8; 32]) -> Result<Bytes, Failure> {
         let parts = self.core.parts();
         let revision =
-            parts.consensus.activate_with(policy, digest, self.core.namespace.id, parts.clock.wall_ms()).await?;
+            parts.consensus.restores().activate(policy, digest, self.core.namespace.id, parts.clock.wall_ms()).await?;
         Ok(codec::encode(&revision)?.into())
     }
 }

@@ -39,7 +39,7 @@ impl Membership<'_> {
     /// The members that this one knows, ordered by id. Asks no other member.
     #[must_use]
     pub fn list(self) -> Vec<KnownMember> {
-        let voters = self.core.parts().consensus.voters();
+        let voters = self.core.parts().consensus.roster().voters();
         let known = |(id, member): (u64, Member)| KnownMember {
             id,
             name: member.name,
@@ -47,7 +47,7 @@ impl Membership<'_> {
             peer_url: member.peer_url,
             client_url: member.client_url,
         };
-        self.core.parts().consensus.members().into_iter().map(known).collect()
+        self.core.parts().consensus.roster().list().into_iter().map(known).collect()
     }
 
     /// The leader, as far as this member knows.
@@ -67,20 +67,21 @@ impl Membership<'_> {
 
     async fn describe_all(self) -> Vec<ClusterMember> {
         let consensus = &self.core.parts().consensus;
-        let (states, about) = tokio::join!(consensus.member_states(ABOUT), consensus.about_members(ABOUT));
+        let (states, about) =
+            tokio::join!(consensus.roster().fetch_states(ABOUT), consensus.roster().describe_all(ABOUT));
         let states: BTreeMap<u64, MemberState> =
             states.unwrap_or_default().into_iter().map(|state| (state.id, state)).collect();
         let leader = consensus.state().leader;
-        let voters = consensus.voters();
+        let voters = consensus.roster().voters();
         let one = |(id, member): (u64, Member)| {
             let (state, about) = (states.get(&id), about.get(&id));
             described(id, member, voters.contains(&id), leader, state, about)
         };
-        consensus.members().into_iter().map(one).collect()
+        consensus.roster().list().into_iter().map(one).collect()
     }
 
     fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let found = self.core.parts().consensus.find_member(id_or_name);
+        let found = self.core.parts().consensus.roster().find(id_or_name);
         found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
     }
 
@@ -141,7 +142,7 @@ impl Membership<'_> {
         context.changes_member(id_or_name)?;
         let before = self.describe(id_or_name).await?.body;
         let change = Change::Remove { id: before.id, force };
-        self.core.parts().consensus.change(change, context.timeout).await?;
+        self.core.parts().consensus.membership().change(change, context.timeout).await?;
         Ok(Answer::new(self.core.header(), before))
     }
 
@@ -154,8 +155,8 @@ impl Membership<'_> {
             context.changes_member(name)?;
         }
         let to = to.map(|name| self.find(name)).transpose()?.map(|(id, _)| id);
-        let id = self.core.parts().consensus.change(Change::Lead { to }, context.timeout).await?;
-        let name = self.core.parts().consensus.member(id).map_or_else(|| format!("{id:x}"), |member| member.name);
+        let id = self.core.parts().consensus.membership().change(Change::Lead { to }, context.timeout).await?;
+        let name = self.core.parts().consensus.roster().get(id).map_or_else(|| format!("{id:x}"), |member| member.name);
         Ok(Answer::new(self.core.header(), name))
     }
 
@@ -165,7 +166,7 @@ impl Membership<'_> {
         timeout: Duration,
     ) -> Result<Answer<ClusterMember>, Failure> {
         let consensus = &self.core.parts().consensus;
-        let id = consensus.change(change, timeout).await?;
+        let id = consensus.membership().change(change, timeout).await?;
         // The change was made by the leader; this member hears of it a moment later.
         let known = async {
             loop {

@@ -117,11 +117,11 @@ impl Core {
     }
 
     pub(super) fn header_at(&self, revision: Revision) -> Header {
-        let (term, leader) = self.parts().consensus.leadership();
+        let (term, leader) = self.parts().consensus.leader().term_and_leader();
         let leader_name = if leader == Some(self.member().id) {
             Some(Arc::clone(&self.member().name))
         } else {
-            self.parts().consensus.leader_name()
+            self.parts().consensus.leader().name()
         };
         Header {
             cluster_id: self.member().cluster_id,
@@ -136,9 +136,7 @@ impl Core {
 
     /// Waits until this member has applied everything that a linearizable read must see.
     pub(super) async fn barrier(&self, context: &Context) -> Result<(), Failure> {
-        let consensus = &self.parts().consensus;
-        consensus.read_barrier(context.timeout).await?;
-        consensus.back(self.namespace.id, context.timeout).await
+        self.parts().consensus.read_barrier_in(self.namespace.id, context.timeout).await
     }
 
     /// Returns the view to answer a read from, and the header that goes with it.
@@ -203,7 +201,7 @@ impl Core {
     /// Refuses even stale reads if the state is known to be wrong.
     pub(super) fn ensure_sound(&self) -> Result<(), Failure> {
         self.ensure_exists()?;
-        match self.parts().consensus.standing().may_serve() {
+        match self.parts().consensus.integrity().standing().may_serve() {
             true => Ok(()),
             false => Err(Failure::not_proposed(Why::Diverged)),
         }
@@ -211,18 +209,19 @@ impl Core {
 
     /// Fails if the namespace has been deleted since this handle was made.
     fn ensure_exists(&self) -> Result<(), Failure> {
-        // `default` cannot be deleted.
-        if self.is_default() || self.parts().consensus.readers().of(self.namespace.id).is_some() {
+        if self.parts().consensus.readers().contains(self.namespace.id) {
             return Ok(());
         }
         Err(Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
     }
 
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
-        let mut applied = self.parts().consensus.applied();
-        // The progress of apply carries the revision of `default`.
-        let is_reached =
-            |applied: &Progress| revision <= if self.is_default() { applied.revision } else { self.view().revision() };
+        let mut applied = self.parts().consensus.reads().watch_applied();
+        let is_reached = |progress: &Progress| {
+            // A view shows an entry a moment before watchers are told of it.
+            let view = self.view();
+            revision <= view.revision() && view.applied().is_none_or(|at| progress.covers(at.index))
+        };
         if is_reached(&applied.borrow_and_update()) {
             return Ok(());
         }
@@ -287,9 +286,6 @@ impl Core {
 
     pub(super) fn hub(&self) -> Result<Hub, Failure> {
         let Parts { hubs, consensus, .. } = self.parts();
-        if self.is_default() {
-            return Ok(hubs.root().clone());
-        }
         let hub = hubs.of(self.namespace.id, consensus.readers());
         hub.map_err(|_| Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
     }

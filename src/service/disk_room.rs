@@ -39,7 +39,7 @@ pub(crate) async fn run(service: Service) {
         }
         service.disk().note_report(member, room);
         if let Ok(report) = codec::encode(&Question::Room { member, room }) {
-            service.core.parts().consensus.ask_others(report.into(), ASK_TIMEOUT).await;
+            service.core.parts().consensus.questions().ask_others(report.into(), ASK_TIMEOUT).await;
         }
     }
 }
@@ -50,7 +50,7 @@ impl Disk<'_> {
         *self.state.space.lock() = Some(space);
         let was = self.state.is_low.swap(low, Ordering::Relaxed);
         self.state.used_bytes.store(used_bytes, Ordering::Relaxed);
-        self.core.parts().consensus.note_db_bytes(used_bytes);
+        self.core.parts().consensus.roster().set_db_bytes(used_bytes);
         if low && !was {
             tracing::warn!(
                 "the disk is nearly full: writes that grow the store are refused unless a majority of the voters has room"
@@ -74,7 +74,7 @@ impl Disk<'_> {
 
     async fn count_voters_with_room(self) -> Room {
         let consensus = &self.core.parts().consensus;
-        let (answers, voters) = (consensus.about_members(ASK_TIMEOUT).await, consensus.voters());
+        let (answers, voters) = (consensus.roster().describe_all(ASK_TIMEOUT).await, consensus.roster().voters());
         let (reports, quorum) = (self.state.reports.lock(), voters.len() / 2 + 1);
         let reachable = voters.iter().filter(|id| answers.contains_key(id));
         let with_room = reachable.clone().filter(|id| **id != self.core.member().id && !reports.contains_key(id));
@@ -85,7 +85,7 @@ impl Disk<'_> {
     /// Call this before a write that grows the store.
     pub(super) fn ensure_cluster_has_room(self) -> Result<(), Rejection> {
         let is_needed = || {
-            let voters = self.core.parts().consensus.voters();
+            let voters = self.core.parts().consensus.roster().voters();
             voters.len() <= 2 && voters.contains(&self.core.member().id)
         };
         let is_reported = self.state.reports.lock().values().any(|(room, _)| *room == Room::TooFewVoters);

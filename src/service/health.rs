@@ -75,7 +75,7 @@ impl<'a> Health<'a> {
             watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
             uptime_ms: millis(parts.clock.monotonic().saturating_sub(self.state.started)),
             alarms: self.list_alarms(),
-            snapshot_failure: parts.consensus.snapshot_failure(),
+            snapshot_failure: parts.consensus.storage().snapshot_failure(),
             missing: self.missing_voters(),
             certificates: self.certificates(),
         }
@@ -88,7 +88,7 @@ impl<'a> Health<'a> {
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
         let barrier = self.core.barrier(&context).await.map_err(|failure| failure.to_string());
-        let disk = match self.core.parts().consensus.disk_stalled() {
+        let disk = match self.core.parts().consensus.storage().stalled_for() {
             Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", millis(stalled))),
             None => Ok(()),
         };
@@ -100,9 +100,9 @@ impl<'a> Health<'a> {
             vital("leader", leader),
             vital("linearizable-read", barrier),
             vital("disk", disk),
-            vital("no-corrupt-alarm", check_standing(self.core.parts().consensus.standing())),
+            vital("no-corrupt-alarm", check_standing(self.core.parts().consensus.integrity().standing())),
             // The member still serves, and its log is complete.
-            minor("snapshot", self.core.parts().consensus.snapshot_failure()),
+            minor("snapshot", self.core.parts().consensus.storage().snapshot_failure()),
             minor("certificate", self.find_certificate_trouble()),
             minor("backup", self.state.backup_trouble.lock().clone()),
         ]
@@ -132,13 +132,13 @@ impl<'a> Health<'a> {
         } else if self.service.disk().is_low() {
             alarms.push(DISK_LOW);
         }
-        if self.core.parts().consensus.standing() != Standing::Sound {
+        if self.core.parts().consensus.integrity().standing() != Standing::Sound {
             alarms.push("corrupt");
         }
-        if self.core.parts().consensus.disk_stalled().is_some() {
+        if self.core.parts().consensus.storage().stalled_for().is_some() {
             alarms.push(SLOW_DISK);
         }
-        if self.core.parts().consensus.snapshot_failure().is_some() {
+        if self.core.parts().consensus.storage().snapshot_failure().is_some() {
             alarms.push(SNAPSHOT_FAILED);
         }
         if self.find_certificate_trouble().is_some() {

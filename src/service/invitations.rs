@@ -107,7 +107,7 @@ impl Membership<'_> {
     #[must_use]
     pub fn invite(self, place: MemberId) -> Option<String> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
-        let members = parts.consensus.members();
+        let members = parts.consensus.roster().list();
         // This one first: it is the one that surely knows of the newcomer.
         let own = members.get(&self.core.member().id)?.incarnation.key()?;
         let others = members.values().filter_map(|member| member.incarnation.key()).filter(|key| *key != own);

@@ -110,7 +110,9 @@ impl Kv<'_> {
             if requested < compacted {
                 return Err(Rejection::Compacted { requested, compacted, current }.into());
             }
-            let problem = format!("the hash is kept of the newest state only, which is at revision {current}");
+            let problem = format!(
+                "the hash is kept of the newest state only, which is at revision {current}; leave out `revision`"
+            );
             return Err(Rejection::Invalid { field: "revision".to_owned(), problem }.into());
         }
         let body = HashReply {

@@ -49,9 +49,9 @@ pub(super) fn register_handlers(service: &Service) {
             }
         })
     });
-    consensus.answer_as_leader(handler);
+    consensus.questions().set_leader_handler(handler);
     let state = Arc::downgrade(&service.state);
-    consensus.answer_others(Arc::new(move |question: Bytes| {
+    consensus.questions().set_member_handler(Arc::new(move |question: Bytes| {
         let mut service = state.upgrade().map(Service::from_state);
         let mut question = codec::decode("question to a member", &question)?;
         if let Question::In { namespace, question: inner } = question {

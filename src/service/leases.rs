@@ -118,7 +118,7 @@ impl Leases<'_> {
     /// # Errors
     /// `LeaseNotFound` if the lease has ended. Its keys are gone too.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
-        if self.core.parts().consensus.leading().borrow().is_none() {
+        if self.core.parts().consensus.leader().watch_term().borrow().is_none() {
             return self.state.forward(self.service, context, id).await;
         }
         match self.keep_alive_as_leader(context, id).await {
@@ -187,6 +187,10 @@ impl Leases<'_> {
         let parts = self.core.parts();
         let begun = parts.clock.monotonic();
         self.confirm_leadership(timeout).await?;
+        if parts.consensus.reads().is_behind(self.core.namespace.id) {
+            // Waiting would hold up the batches of other namespaces. These renewals are asked for again, one by one.
+            return Ok(Renewed::default());
+        }
         let view = self.core.view();
         let renew = |(caller, id): &(Caller, LeaseId)| {
             let lease = view.lease(*id)?;
@@ -207,15 +211,23 @@ impl Leases<'_> {
         if mutant::is_active(Mutant::KeepAliveWithoutQuorum) {
             return Ok(());
         }
-        self.core.parts().consensus.leader_barrier(timeout).await
+        self.core.parts().consensus.reads().confirm_leadership(timeout).await
     }
 
     async fn renew(self, context: &Context, id: LeaseId) -> Result<Kept, Failure> {
         self.confirm_leadership(context.timeout).await?;
+        let (reads, namespace) = (self.core.parts().consensus.reads(), self.core.namespace.id);
+        let is_behind = reads.is_behind(namespace);
         let view = self.core.view();
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
         view.allows(&context.caller, &Command::LeaseRenew { id })?;
-        match self.core.parts().lessor.renew(self.core.namespace.id, id, lease.ttl_ms) {
+        match self.core.parts().lessor.renew(namespace, id, lease.ttl_ms) {
+            // The long command may revoke this lease, so the answer waits for it. Each attempt keeps the lease alive.
+            _ if is_behind => {
+                let patience = Duration::from_millis(lease.ttl_ms / 3).min(context.timeout);
+                Box::pin(reads.wait_for_namespace(namespace, patience)).await.ok();
+                Ok(Kept::Again)
+            }
             Told::Known(Renewal::Renewed) => {
                 Ok(Kept::Until { ttl_ms: lease.ttl_ms, header: self.core.header_at(view.revision()) })
             }

@@ -16,7 +16,6 @@ mod certificates;
 pub mod claims;
 mod cluster;
 pub mod compactor;
-mod compat;
 mod core;
 pub(crate) mod disk_room;
 mod health;
@@ -51,7 +50,7 @@ pub use crate::watch::{Slow, Watched};
 pub use admission::Admission;
 pub use auth::{Admits, AuthStatus, KeyHolder, Password, RoleInfo, Shown, StoredRole, Token, Verdict};
 pub use backup::Upload;
-pub(crate) use backup::{RestoreFailure, RestoreOptions, Restored};
+pub(crate) use backup::{RestoreFailure, RestoreOptions};
 pub use certificates::{CERTIFICATE, CertificateEnd, Certificates};
 pub use health::{BACKUP, NAMESPACE_STOPPED, SLOW_DISK, SNAPSHOT_FAILED};
 pub(crate) use health::{DISK_LOW, SPLIT_RESTORE, WRONG_CLUSTER};
@@ -62,7 +61,6 @@ pub use namespaces::{NamespaceInfo, NamespaceSettings, NamespaceUsage};
 pub use past::{Point, RevertOp, RevertPlan, RevertReply};
 pub use queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use ratelimits::RateState;
-pub(crate) use replacement::Replacement;
 pub use top::{PrefixSize, Top};
 pub use trial::{DryRun, KeyChange, Tried, TriedKey};
 pub use types::*;
@@ -242,7 +240,7 @@ impl Service {
     /// The cluster's id, this member's id and the term. These parts of a header are nearly free to get.
     #[must_use]
     pub fn origin(&self) -> (u64, u64, u64) {
-        let (term, _) = self.core.parts().consensus.leadership();
+        let (term, _) = self.core.parts().consensus.leader().term_and_leader();
         (self.core.member().cluster_id, self.core.member().id, term)
     }
 

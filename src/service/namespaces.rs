@@ -109,10 +109,9 @@ impl NamespaceTable<'_> {
 
     /// Returns a handle on the namespace that has the caller's account.
     pub(crate) fn find_home(self, caller: &Caller) -> Service {
-        match caller {
-            Caller::Tenant { namespace, .. } if *namespace == self.core.namespace.id => self.service.clone(),
-            Caller::Tenant { namespace, .. } => self.find_by_id(*namespace).unwrap_or_else(|_| self.service.clone()),
-            _ => self.service.in_default(),
+        match caller.account().map_or(DEFAULT_ID, |account| account.namespace) {
+            id if id == self.core.namespace.id => self.service.clone(),
+            id => self.find_by_id(id).unwrap_or_else(|_| self.service.clone()),
         }
     }
 

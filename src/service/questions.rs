@@ -46,7 +46,7 @@ impl Question {
 
     pub(super) async fn ask_leader<T: DeserializeOwned>(self, core: &Core, timeout: Duration) -> Result<T, Failure> {
         let question = codec::encode(&self.within(core.namespace.id))?;
-        let answer = core.parts().consensus.ask_leader(question.into(), timeout).await?;
+        let answer = core.parts().consensus.questions().ask_leader(question.into(), timeout).await?;
         Ok(codec::decode("answer of the leader", &answer)?)
     }
 }

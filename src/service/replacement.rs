@@ -41,11 +41,12 @@ impl Membership<'_> {
     /// Finds the voter that is to go, and the name that it had before any replacement began.
     pub(crate) fn find_outgoing(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let consensus = &self.core.parts().consensus;
-        let find_voter = |name: &str| consensus.find_member(name).filter(|(id, _)| consensus.voters().contains(id));
+        let find_voter =
+            |name: &str| consensus.roster().find(name).filter(|(id, _)| consensus.roster().voters().contains(id));
         let Some((id, member)) =
             find_voter(id_or_name).or_else(|| find_voter(&format!("{id_or_name}{OUTGOING_SUFFIX}")))
         else {
-            let is_learner = consensus.find_member(id_or_name).is_some();
+            let is_learner = consensus.roster().find(id_or_name).is_some();
             return Err(if is_learner {
                 Rejection::NotAVoter(id_or_name.to_owned())
             } else {
@@ -69,7 +70,7 @@ impl Membership<'_> {
         self.core.barrier(context).await?;
         let (old, outgoing) = self.find_outgoing(old)?;
         let old_id = format!("{old:x}");
-        let namesake = self.core.parts().consensus.find_member(&new.name);
+        let namesake = self.core.parts().consensus.roster().find(&new.name);
         if let Some((id, known)) = &namesake
             && *id != old
             && known.peer_url == new.peer_url

@@ -94,8 +94,8 @@ impl ClusterSettings<'_> {
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
     async fn raise_feature_level(self) -> Result<(), Failure> {
         let consensus = &self.core.parts().consensus;
-        let about = consensus.about_members(ABOUT).await;
-        let members = consensus.members().into_iter();
+        let about = consensus.roster().describe_all(ABOUT).await;
+        let members = consensus.roster().list().into_iter();
         let levels = members
             .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
         let Some((level, member)) = levels.min() else { return Ok(()) };

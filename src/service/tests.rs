@@ -1,8 +1,10 @@
 //! Three members with all of the command core, over an in-memory transport.
 
 use crate::env::{Clock, SeededEntropy, SystemClock, TaskSet};
-use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, Op, PutOp, Revision};
+use crate::machine::{Changes, Readers};
+use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, Op, PutOp, Revision};
 use crate::net::tls::MemberKey;
+use crate::raft::Publisher;
 use crate::raft::tests::LONG;
 use crate::raft::tests::cluster::Cluster;
 use crate::service::audit::Audit;
@@ -14,6 +16,7 @@ use crate::telemetry::{Metrics, Registry};
 use crate::watch::{History, Hub, HubOptions, Hubs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// For hubs whose watchers never lag.
@@ -34,10 +37,32 @@ impl History for NoHistory {
     }
 }
 
+/// While it is closed, a change of thousands of keys takes as long as the test wants.
+#[derive(Debug)]
+struct Gate {
+    watchers: Watchers,
+    is_closed: Arc<AtomicBool>,
+}
+
+impl Publisher for Gate {
+    fn notify(&self, changes: &Changes) {
+        let is_large = changes.events.iter().any(|revision| revision.events.len() > 1000);
+        while is_large && self.is_closed.load(Ordering::SeqCst) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        self.watchers.notify(changes);
+    }
+
+    fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
+        self.watchers.remove_namespace(namespace, readers);
+    }
+}
+
 /// Each member with its service, its lessor, and its hub, which wakes nobody until `wake_watchers`.
 pub(super) struct Members {
     pub(super) cluster: Cluster,
     pub(super) services: BTreeMap<u64, Service>,
+    pub(super) is_gate_closed: Arc<AtomicBool>,
     hubs: BTreeMap<u64, Hubs>,
     tasks: TaskSet,
 }
@@ -52,7 +77,9 @@ impl Members {
         let lessors: BTreeMap<u64, Arc<Lessor>> =
             (1..=3).map(|id| (id, Arc::new(Lessor::new(clock.clone())))).collect();
         let told = |id| Watchers { lessor: Arc::clone(&lessors[&id]), hubs: hubs[&id].clone() };
-        let cluster = Cluster::start_with(None, |id| Arc::new(told(id))).await;
+        let is_gate_closed = Arc::new(AtomicBool::new(false));
+        let gate = |id| Gate { watchers: told(id), is_closed: Arc::clone(&is_gate_closed) };
+        let cluster = Cluster::start_with(None, |id| Arc::new(gate(id))).await;
         let service = |id: u64| {
             let node = &cluster.nodes[&id];
             let (consensus, lessor, tasks) = (node.consensus.clone(), lessors[&id].clone(), node.tasks.clone());
@@ -84,7 +111,7 @@ impl Members {
             )
         };
         let services = (1..=3).map(|id| (id, service(id))).collect();
-        Self { cluster, services, hubs, tasks }
+        Self { cluster, services, is_gate_closed, hubs, tasks }
     }
 
     /// From here on this member's watchers are told what has changed, and what had.
@@ -110,7 +137,7 @@ impl Members {
             prev_kv: false,
             ignore_value: false,
         };
-        self.services[&id].operation(&context(LONG), Op::Put(put), None).await.unwrap();
+        self.services[&id].kv().run_op(&context(LONG), Op::Put(put), None).await.unwrap();
     }
 
     pub(super) async fn stop(self) {

@@ -114,7 +114,7 @@ impl Watches<'_> {
     /// Measures how far the streams are behind, for the metrics.
     #[must_use]
     pub fn measure_lag(self) -> WatchLag {
-        let lag = self.core.parts().hubs.root().lag();
+        let lag = self.core.parts().hubs.lag();
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         WatchLag {
             slowest_revisions: lag.slowest_revisions,
@@ -138,7 +138,7 @@ impl Watches<'_> {
         };
         add(self.core.hub().map_or_else(|_| Vec::new(), |hub| hub.watched(&keys)));
         if let Ok(question) = codec::encode(&Question::Watched(keys).within(self.core.namespace.id)) {
-            let answers = self.core.parts().consensus.ask_others(question.into(), ASK_TIMEOUT).await;
+            let answers = self.core.parts().consensus.questions().ask_others(question.into(), ASK_TIMEOUT).await;
             answers.iter().filter_map(|answer| codec::decode("answer of a member", answer).ok()).for_each(add);
         }
         all.into_iter().map(|(range, watchers)| Watched { range, watchers }).collect()
@@ -250,12 +250,7 @@ impl WatchStream {
 
     /// Notes from where its reader has come, for who looks at slow ones.
     pub fn is_read_from(&self, address: Option<IpAddr>) {
-        let user = match &self.caller {
-            Caller::User { name, .. } | Caller::External { name, .. } | Caller::Tenant { name, .. } => {
-                Some(name.as_str().into())
-            }
-            Caller::Anonymous | Caller::System => None,
-        };
+        let user = self.caller.name().map(Into::into);
         self.watcher.is_read_by(Reader { user, address });
     }
 

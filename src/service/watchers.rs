@@ -1,9 +1,8 @@
 //! Who is told what apply has done: those who watch, and who counts the time of leases.
 
 use super::Lessor;
-use crate::machine::{Elsewhere, LeaseChange, Readers};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{NamespaceId, Revision, RevisionEvents};
+use crate::machine::{Changes, Readers};
+use crate::model::NamespaceId;
 use crate::raft::Publisher;
 use crate::watch::Hubs;
 use std::sync::Arc;
@@ -16,30 +15,17 @@ pub struct Watchers {
 }
 
 impl Publisher for Watchers {
-    fn publish(&self, revisions: &[RevisionEvents]) {
-        self.hubs.root().publish(revisions);
-    }
-
-    fn leases(&self, changes: &[LeaseChange]) {
-        self.lessor.note(DEFAULT_ID, changes);
-    }
-
-    fn reset(&self, revision: Revision) {
-        self.hubs.root().reset(revision);
-    }
-
-    fn elsewhere(&self, told: &Elsewhere) {
-        self.lessor.note(told.namespace, &told.leases);
-        self.hubs.publish(told);
-    }
-
-    fn follow(&self, readers: &Readers) {
-        self.lessor.follow(readers);
-        self.hubs.follow(readers);
+    fn notify(&self, changes: &Changes) {
+        if !changes.leases.is_empty() {
+            self.lessor.note(changes.namespace, &changes.leases);
+        }
+        self.hubs.publish(changes);
     }
 
     fn remove_namespace(&self, namespace: NamespaceId, _: &Readers) {
         self.lessor.remove_namespace(namespace);
         self.hubs.remove_namespace(namespace);
     }
+
+    crate::compat::released_watchers_methods!();
 }

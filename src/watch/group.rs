@@ -7,10 +7,10 @@
 //!
 //! Invariant: everything below `next` that a member wants was handed out for it, or lies before its `from`.
 
-use super::hub::{Live, Registration, Shared, Slot};
 use super::index::{Index, Parts};
+use super::live::{Live, Registration, Shared, Slot};
 use super::ring::Taken;
-use super::watcher::Wanted;
+use super::wanted::Wanted;
 use crate::model::{KeyRange, Revision, RevisionEvents};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

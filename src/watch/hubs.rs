@@ -1,12 +1,12 @@
-//! The hubs of all namespaces: that of the default one is always there, another is made for its first watcher.
+//! One hub for each namespace. The hub of `default` is made at start, the others for their first watcher.
 //!
-//! Invariants: a hub hears of every revision that its store gets after it was made; one that nobody watches holds no
-//! events; the watchers of a namespace end with it.
+//! Invariants: a hub hears of every revision that its store gets after the hub was made; the watchers of a namespace
+//! end with it.
 
 use super::HubOptions;
-use super::hub::{Hub, Slow};
+use super::hub::{Hub, Lag, Slow};
 use super::stored::Stored;
-use crate::machine::{Elsewhere, Readers};
+use crate::machine::{Changes, Readers};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{NamespaceId, Rejection, Revision, limits};
 use parking_lot::RwLock;
@@ -16,41 +16,43 @@ use std::sync::Arc;
 /// A cheap handle.
 #[derive(Debug, Clone)]
 pub struct Hubs {
-    root: Hub,
-    others: Arc<RwLock<BTreeMap<NamespaceId, Hub>>>,
+    all: Arc<RwLock<BTreeMap<NamespaceId, Hub>>>,
+    /// Also in `all`. New hubs share its tasks, metrics and limit on history reads.
+    default: Hub,
 }
 
 impl Hubs {
-    /// Someone must run the default namespace's.
+    /// The caller must run `default`.
     #[must_use]
-    pub fn new(root: Hub) -> Self {
-        Self { root, others: Arc::default() }
+    pub fn new(default: Hub) -> Self {
+        Self { all: Arc::new(RwLock::new([(DEFAULT_ID, default.clone())].into())), default }
     }
 
+    /// The hub of `default`.
     #[must_use]
     pub fn root(&self) -> &Hub {
-        &self.root
+        &self.default
     }
 
-    /// The hub of another namespace.
+    /// The hub of a namespace.
     ///
     /// # Errors
-    /// `NamespaceNotFound`: it has ended.
+    /// `NamespaceNotFound`: it was deleted.
     pub fn of(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
-        if let Some(hub) = self.others.read().get(&namespace) {
+        if let Some(hub) = self.all.read().get(&namespace) {
             return Ok(hub.clone());
         }
-        let mut others = self.others.write();
-        // Looked for with the lock held: who tells of its end does so after it cannot be found any more.
+        let mut all = self.all.write();
+        // The lock is held for this lookup: `remove_namespace` is called only after the reader is gone.
         let reader = readers.of(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
-        let hub = others.entry(namespace).or_insert_with(|| {
-            // Whatever can be read by now was published, or is passed over below.
+        let hub = all.entry(namespace).or_insert_with(|| {
+            // Revisions that can be read by now may still be published. `publish` skips them.
             let options = HubOptions {
                 ring_bytes: limits::WATCH_RING_BYTES_BESIDE,
                 streams: limits::WATCH_STREAMS_BESIDE,
                 ..HubOptions::default()
             };
-            let hub = self.root.beside(Arc::new(Stored(reader)), options);
+            let hub = self.default.beside(Arc::new(Stored(reader)), options);
             hub.clone().start();
             hub
         });
@@ -58,79 +60,76 @@ impl Hubs {
     }
 
     /// Called by apply once the revisions are readable.
-    pub fn publish(&self, Elsewhere { namespace, events, replaced_at, .. }: &Elsewhere) {
-        if let (Some(revision), Some(hub)) = (replaced_at, self.others.read().get(namespace)) {
-            return hub.reset(*revision);
-        }
-        let (Some(last), Some(hub)) = (events.last(), self.others.read().get(namespace).cloned()) else { return };
-        if hub.streams() == 0 {
-            return hub.reset(last.revision);
-        }
-        let known = hub.revision();
-        hub.publish(&events[events.partition_point(|events| events.revision <= known)..]);
-    }
-
-    /// Called when states were replaced, or namespaces have ended.
-    pub fn follow(&self, readers: &Readers) {
-        self.others.write().retain(|namespace, hub| {
-            let reader = readers.of(*namespace);
-            match &reader {
-                Some(reader) => hub.reset(reader.view().revision()),
-                None => hub.end(),
+    pub fn publish(&self, Changes { namespace, events, replaced_at, .. }: &Changes) {
+        let Some(hub) = self.all.read().get(namespace).cloned() else { return };
+        match (replaced_at, events.last()) {
+            (Some(revision), _) => hub.reset(*revision),
+            (None, Some(last)) if hub.drops_events() => hub.reset(last.revision),
+            (None, Some(_)) => {
+                let known = hub.revision();
+                hub.publish(&events[events.partition_point(|events| events.revision <= known)..]);
             }
-            reader.is_some()
-        });
+            (None, None) => {}
+        }
     }
 
     /// Ends the watchers of a deleted namespace.
     pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
-        if let Some(hub) = self.others.write().remove(&namespace) {
+        if let Some(hub) = self.all.write().remove(&namespace) {
             hub.end();
         }
     }
 
-    /// Has every watcher look again at what it may see.
+    /// Makes every watcher check its rights again.
     pub fn nudge(&self) {
-        self.root.nudge();
-        self.others.read().values().for_each(Hub::nudge);
+        self.all.read().values().for_each(Hub::nudge);
     }
 
-    /// The newest revision of each namespace that is watched.
+    /// The newest revision of each namespace that has a hub.
     #[must_use]
     pub fn revisions(&self) -> BTreeMap<NamespaceId, Revision> {
-        self.each().into_iter().map(|(namespace, hub)| (namespace, hub.revision())).collect()
+        self.all.read().iter().map(|(namespace, hub)| (*namespace, hub.revision())).collect()
     }
 
-    /// The slowest streams of all namespaces: those for which something has waited since these were the newest revisions.
+    /// How far streams are behind, over all namespaces. It looks at every stream.
+    pub(crate) fn lag(&self) -> Lag {
+        let hubs = self.all.read().clone();
+        hubs.values().map(Hub::lag).fold(Lag::default(), |total, lag| Lag {
+            slowest_revisions: total.slowest_revisions.max(lag.slowest_revisions),
+            catching_up: total.catching_up + lag.catching_up,
+        })
+    }
+
+    /// The slowest streams of all namespaces, among those that have had events waiting since `published`.
     #[must_use]
     pub fn slow(&self, published: &BTreeMap<NamespaceId, Revision>, most: usize) -> Vec<(NamespaceId, Slow)> {
         let slow = |(namespace, hub): (NamespaceId, Hub)| {
             let slow = published.get(&namespace).map_or_else(Vec::new, |published| hub.slow(*published, most));
             slow.into_iter().map(move |slow| (namespace, slow))
         };
-        let mut all: Vec<(NamespaceId, Slow)> = self.each().into_iter().flat_map(slow).collect();
+        let hubs = self.all.read().clone();
+        let mut all: Vec<(NamespaceId, Slow)> = hubs.into_iter().flat_map(slow).collect();
         all.sort_by_key(|(_, slow)| std::cmp::Reverse(slow.revisions));
         all.truncate(most);
         all
     }
 
-    fn each(&self) -> Vec<(NamespaceId, Hub)> {
-        let others = self.others.read();
-        let others = others.iter().map(|(namespace, hub)| (*namespace, hub.clone()));
-        std::iter::once((DEFAULT_ID, self.root.clone())).chain(others).collect()
-    }
-
-    /// Streams and waits that are open in one namespace.
+    /// The number of open streams and waits in one namespace.
     #[must_use]
     pub fn streams_of(&self, namespace: NamespaceId) -> usize {
-        let hub =
-            if namespace == DEFAULT_ID { Some(self.root.clone()) } else { self.others.read().get(&namespace).cloned() };
-        hub.map_or(0, |hub| hub.streams())
+        self.all.read().get(&namespace).map_or(0, Hub::streams)
     }
 
-    /// Streams and waits that are open.
+    /// The number of open streams and waits in all namespaces.
     #[must_use]
     pub fn streams(&self) -> usize {
-        self.root.streams() + self.others.read().values().map(Hub::streams).sum::<usize>()
+        self.all.read().values().map(Hub::streams).sum()
+    }
+}
+
+#[cfg(test)]
+impl Hubs {
+    pub(super) fn insert(&self, namespace: NamespaceId, hub: Hub) {
+        self.all.write().insert(namespace, hub);
     }
 }

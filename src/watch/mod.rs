@@ -17,16 +17,20 @@ mod hub;
 mod hubs;
 mod index;
 mod intervals;
+mod live;
 mod ring;
 mod stored;
+mod wanted;
 mod watcher;
 
 pub use group::{Group, Handed, Tag};
-pub use hub::{Hub, HubOptions, Lag, Reader, Slow, Watched};
+pub use hub::{Hub, Lag, Slow, Watched};
 pub use hubs::Hubs;
+pub use live::{HubOptions, Reader};
 pub use ring::events_bytes;
 pub use stored::LateHistory;
-pub use watcher::{Closed, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
+pub use wanted::Kinds;
+pub use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
 
 use crate::model::{EventPage, Fault, KeyRange, Revision};
 use std::fmt::Debug;

@@ -4,9 +4,10 @@
 //! `behind` is false, nothing between `next` and the slot's hint matches, so the reader skips there.
 
 use super::group::{Group, Tag};
-use super::hub::{Reader, Registration, Shared};
+use super::live::{Reader, Registration, Shared};
 use super::ring::{Taken, events_bytes};
-use crate::model::{Event, EventKind, EventPage, Fault, KeyRange, Revision, RevisionEvents};
+use super::wanted::{Kinds, Wanted};
+use crate::model::{EventPage, Fault, KeyRange, Revision, RevisionEvents};
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
@@ -24,17 +25,6 @@ pub struct WatchSpec {
     /// Events after this revision; `None` is from now on.
     pub after: Option<Revision>,
     pub kinds: Kinds,
-}
-
-/// Which kinds of events are wanted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Kinds {
-    pub puts: bool,
-    pub deletes: bool,
-}
-
-impl Kinds {
-    pub const ALL: Self = Self { puts: true, deletes: true };
 }
 
 #[derive(Debug, Clone)]
@@ -65,6 +55,8 @@ pub enum Closed {
 pub struct Watcher {
     registration: Registration,
     wanted: Wanted,
+    /// The group that reads for it whenever it has caught up.
+    group: Option<Group>,
     /// What the reader of its group knows it by.
     tag: Option<Tag>,
     start: Revision,
@@ -77,33 +69,6 @@ pub struct Watcher {
     read_records: usize,
     in_history: bool,
     closed: Option<Closed>,
-}
-
-/// What of a revision is for a watcher.
-#[derive(Debug, Clone)]
-pub(super) struct Wanted {
-    /// Shared with reads of history under way.
-    pub(super) targets: Arc<[KeyRange]>,
-    kinds: Kinds,
-}
-
-impl Wanted {
-    pub(super) fn of(&self, all: &RevisionEvents) -> Option<RevisionEvents> {
-        let wants =
-            |event: &Event| self.is_of_kind(event) && self.targets.iter().any(|target| target.shows(&event.kv.key));
-        if all.events.iter().all(wants) {
-            return (!all.events.is_empty()).then(|| all.clone());
-        }
-        let events: Arc<[Event]> = all.events.iter().filter(|event| wants(event)).cloned().collect();
-        (!events.is_empty()).then_some(RevisionEvents { revision: all.revision, stamp: all.stamp.clone(), events })
-    }
-
-    pub(super) fn is_of_kind(&self, event: &Event) -> bool {
-        match event.kind {
-            EventKind::Put => self.kinds.puts,
-            EventKind::Delete(_) => self.kinds.deletes,
-        }
-    }
 }
 
 type Reading = Pin<Box<dyn Future<Output = Result<HistoryRead, Fault>> + Send>>;
@@ -122,11 +87,20 @@ enum Step {
     Read,
 }
 
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        if let Some(group) = &self.group {
+            group.forget(self.registration.id);
+        }
+    }
+}
+
 impl Watcher {
     pub(super) fn new(registration: Registration, spec: WatchSpec, next: Revision) -> Self {
         Self {
             registration,
             wanted: Wanted { targets: spec.targets.into(), kinds: spec.kinds },
+            group: None,
             tag: None,
             start: next.saturating_sub(1),
             next,
@@ -175,17 +149,17 @@ impl Watcher {
 
     /// From now on the group reads for it whenever it has nothing left to hand out. For good: it cannot leave.
     pub fn join(&mut self, group: &Group, tag: Tag) {
-        self.registration.group = Some(group.clone());
+        self.group = Some(group.clone());
         self.tag = Some(tag);
     }
 
     fn group_position(&self) -> Revision {
-        self.registration.group.as_ref().map_or(0, Group::position)
+        self.group.as_ref().map_or(0, Group::position)
     }
 
     /// Has its group, if it has one, read for it from now on.
     pub(super) fn rest(&mut self) {
-        let Some((group, tag)) = self.registration.group.as_ref().zip(self.tag) else { return };
+        let Some((group, tag)) = self.group.as_ref().zip(self.tag) else { return };
         if !self.registration.is_grouped()
             && let Some(from) = group.take_in(&self.registration, tag, &self.wanted, self.next)
         {

@@ -220,7 +220,7 @@ fn an_image(rng: &mut StdRng) -> Vec<u8> {
     let beside = NamespaceCommand::Create { name: "beside".into(), limits, hosts: Vec::new() };
     let proposals = vec![proposal(Asked::RaiseFeatureLevel { level: 3 }), proposal(Asked::Namespace(beside))];
     let first = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
-    machine.apply(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
+    machine.apply_entry(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
     for index in 2..7 {
         // Most of these are refused, which is as good; some put.
         let put = Op::Put(PutOp {
@@ -237,7 +237,7 @@ fn an_image(rng: &mut StdRng) -> Vec<u8> {
             idempotency: None,
             command: Asked::Txn(Txn { success: vec![put], ..Txn::default() }),
         });
-        machine.apply(LogPosition { term: 1, node: 1, index }, &batch).expect("a sound batch");
+        machine.apply_entry(LogPosition { term: 1, node: 1, index }, &batch).expect("a sound batch");
     }
     let mut out = Vec::new();
     let mut emit = |block: &[u8]| {

@@ -90,7 +90,7 @@ impl Client {
     ) -> (Fate, Option<Reply>) {
         let context = self.context();
         let asked =
-            self.ask(to, move |home| Box::pin(async move { home.service.txn(&context, txn, idempotency).await }));
+            self.ask(to, move |home| Box::pin(async move { home.service.kv().txn(&context, txn, idempotency).await }));
         match asked.await {
             Settled::Answer(answer) => {
                 self.ledger.acked(answer.header.revision);
@@ -157,7 +157,8 @@ impl Client {
             if linearizable { Consistency::Linearizable } else { Consistency::Stale { max_staleness: None } };
         let read = ReadOptions { consistency, min_revision: None };
         let op = RangeOp { revision: at, ..RangeOp::newest(range.clone()) };
-        let asked = self.ask(to, move |home| Box::pin(async move { home.service.range(&context, read, op).await }));
+        let asked =
+            self.ask(to, move |home| Box::pin(async move { home.service.kv().range(&context, read, op).await }));
         let Settled::Answer(answer) = asked.await else { return None };
         let revision = answer.header.revision;
         if linearizable {

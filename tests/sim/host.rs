@@ -14,8 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tenure::env::{Clock, SeededEntropy, TaskSet};
-use tenure::machine::{self, Elsewhere, LeaseChange, Readers};
-use tenure::model::{Fault, Revision, RevisionEvents};
+use tenure::machine::{self, Changes, Readers};
+use tenure::model::Fault;
+use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
 use tenure::net::tls::MemberKey;
 use tenure::raft::{Consensus, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher};
 use tenure::service::{self, Lessor, Service, Watchers, lessor};
@@ -72,28 +73,18 @@ struct Feed {
 }
 
 impl Publisher for Feed {
-    fn publish(&self, revisions: &[RevisionEvents]) {
+    fn notify(&self, changes: &Changes) {
         // Whoever hears of it may act at once, while this thread waits for its turn and the clock goes on.
         let known_us = self.net.now_us();
-        self.watchers.publish(revisions);
-        let view = self.consensus.get().map(|consensus| consensus.reader().view());
-        self.ledger.applied(self.member, known_us, revisions, view.as_ref());
+        self.watchers.notify(changes);
+        if changes.namespace == DEFAULT_ID && !changes.events.is_empty() {
+            let view = self.consensus.get().map(|consensus| consensus.reader().view());
+            self.ledger.applied(self.member, known_us, &changes.events, view.as_ref());
+        }
     }
 
-    fn leases(&self, changes: &[LeaseChange]) {
-        self.watchers.leases(changes);
-    }
-
-    fn reset(&self, revision: Revision) {
-        self.watchers.reset(revision);
-    }
-
-    fn elsewhere(&self, told: &Elsewhere) {
-        self.watchers.elsewhere(told);
-    }
-
-    fn follow(&self, readers: &Readers) {
-        self.watchers.follow(readers);
+    fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
+        self.watchers.remove_namespace(namespace, readers);
     }
 }
 
@@ -130,8 +121,8 @@ impl Process {
             view.revision(),
             view.stats().leases,
             view.state_hash(),
-            self.consensus.voters(),
-            self.consensus.members().into_keys().collect::<Vec<_>>(),
+            self.consensus.roster().voters(),
+            self.consensus.roster().list().into_keys().collect::<Vec<_>>(),
         )
     }
 }
@@ -278,7 +269,7 @@ impl Host {
         tasks.spawn("watch hub", hubs.root().clone().run());
         if id == FOUNDER && !has_log {
             let founders = (1..=swarm.members).map(|id| (id, member(id))).collect();
-            consensus.bootstrap(founders).await.map_err(|fault| format!("member {id}: {fault}"))?;
+            consensus.membership().bootstrap(founders).await.map_err(|fault| format!("member {id}: {fault}"))?;
         }
         let service = Service::new(
             service::Parts {

@@ -126,7 +126,7 @@ impl Nemesis {
             Fault::Late => return Some(self.hold_back(world.leader().unwrap_or(victim), world)),
             Fault::Transfer => {
                 let home = world.net().home(victim)?;
-                home.runtime.clone().spawn(async move { home.consensus.hand_over().await });
+                home.runtime.clone().spawn(async move { home.consensus.leader().transfer().await });
             }
             Fault::Membership => world.request_change(),
         }
@@ -140,7 +140,7 @@ impl Nemesis {
         let swarm = world.swarm();
         if swarm.snapshots && self.rng.percent(40) {
             let home = home.clone();
-            home.runtime.clone().spawn(async move { drop(home.consensus.trigger_snapshot(ASKED).await) });
+            home.runtime.clone().spawn(async move { drop(home.consensus.storage().write_snapshot(ASKED).await) });
         }
         if swarm.compactions {
             // Mostly so near that slow watchers are left behind it.
@@ -148,7 +148,7 @@ impl Nemesis {
             let keep = i64::try_from(self.rng.between(1, most)).unwrap_or(1);
             home.runtime.clone().spawn(async move {
                 let context = Context::new(Caller::System, ASKED);
-                drop(home.service.compact(&context, CompactTarget::KeepRevisions(keep)).await);
+                drop(home.service.past().compact(&context, CompactTarget::KeepRevisions(keep)).await);
             });
         }
         Some(())

@@ -306,7 +306,7 @@ impl Wire {
             let Some(home) = net.home(to) else { return };
             let back = net.clone();
             home.runtime.clone().spawn(async move {
-                let answered = home.consensus.answer(request).await;
+                let answered = home.consensus.responder().answer(request).await;
                 if let Some(answer) = answer {
                     back.send(to, from, 0, move || drop(answer.send(answered)));
                 }
@@ -381,7 +381,7 @@ impl Wire {
                         let next = broken.run_until_cancelled(at_peer.recv()).await??;
                         Some((next, (at_peer, broken)))
                     });
-                    let mut answers = home.consensus.answer_stream(lane, requests.boxed());
+                    let mut answers = home.consensus.responder().answer_stream(lane, requests.boxed());
                     while let Some(Some(answer)) = broken.run_until_cancelled(answers.next()).await {
                         let down = down.clone();
                         back.send(move || drop(down.send(answer)));

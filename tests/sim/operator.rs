@@ -48,8 +48,8 @@ impl Client {
     fn standing(&mut self) -> Option<(Vec<MemberId>, Vec<MemberId>)> {
         let to = self.anyone()?;
         let home = self.net.home(to)?;
-        let members = home.consensus.members().into_keys().collect();
-        Some((members, home.consensus.voters().into_iter().collect()))
+        let members = home.consensus.roster().list().into_keys().collect();
+        Some((members, home.consensus.roster().voters().into_iter().collect()))
     }
 
     async fn grow(&mut self, orders: &Mutex<Orders>) -> Option<()> {
@@ -63,7 +63,8 @@ impl Client {
         let to_vote = self.rng.percent(50);
         let new = NewMember { id, name: at.name, peer_url: at.peer_url, client_url: at.client_url, to_vote };
         let (to, context) = (self.anyone()?, self.context());
-        let added = self.ask(to, move |home| Box::pin(async move { home.service.add_member(&context, new).await }));
+        let added =
+            self.ask(to, move |home| Box::pin(async move { home.service.membership().add(&context, new).await }));
         // If it is not known whether it was added, it is there just in case.
         if matches!(added.await, Settled::Refused | Settled::No) {
             return None;
@@ -72,7 +73,7 @@ impl Client {
         // As its process asks when it starts; it may be done twice, or not at all.
         let to = self.anyone()?;
         let join = move |home: Home| -> BoxFuture<'static, _> {
-            Box::pin(async move { home.consensus.take_in(id, member(id), JOIN).await })
+            Box::pin(async move { home.consensus.membership().add_joining(id, member(id), JOIN).await })
         };
         drop(self.net.ask(to, JOIN, join).await);
         for _ in 0..6 {
@@ -82,7 +83,8 @@ impl Client {
             let promoted = self.ask(to, move |home| {
                 Box::pin(async move {
                     home.service
-                        .promote_member(&Context::system(Duration::from_secs(5)), &name, Duration::from_secs(2), 50)
+                        .membership()
+                        .promote(&Context::system(Duration::from_secs(5)), &name, Duration::from_secs(2), 50)
                         .await
                 })
             });
@@ -98,8 +100,9 @@ impl Client {
     async fn shrink(&mut self, orders: &Mutex<Orders>, voters: &[MemberId]) -> Option<()> {
         let out = *self.rng.pick(voters).filter(|_| voters.len() > VOTERS_MIN)?;
         let (to, context, name) = (self.anyone()?, self.context(), format!("m{out}"));
-        let removed =
-            self.ask(to, move |home| Box::pin(async move { home.service.remove_member(&context, &name, false).await }));
+        let removed = self.ask(to, move |home| {
+            Box::pin(async move { home.service.membership().remove(&context, &name, false).await })
+        });
         match removed.await {
             Settled::Answer(..) => {
                 orders.lock().retire.push(out);

@@ -49,7 +49,7 @@ impl Client {
         let (context, who) = (self.context(), self.fresh("compares"));
         let op = DiffOp { range: range.clone(), from, to, resume: None, limit: 10_000, bytes_max: 16 << 20 };
         let asked = self.ask(member, move |home| {
-            Box::pin(async move { home.service.diff(&context, ReadOptions::default(), op).await })
+            Box::pin(async move { home.service.past().diff(&context, ReadOptions::default(), op).await })
         });
         let Settled::Answer(answer) = asked.await else { return };
         let value = |kv: Option<KeyValue>| kv.map(|kv| kv.value);
@@ -66,8 +66,9 @@ impl Client {
         let (context, who, floor) = (self.context(), self.fresh("finds"), self.ledger.floor());
         let asked = self.ask(member, move |home| {
             Box::pin(async move {
-                let found = home.service.locate(&context, ReadOptions::default(), Point::At(at_ms)).await?;
-                let body = (found, home.service.compacted_revision());
+                let found =
+                    home.service.past().find_revision(&context, ReadOptions::default(), Point::At(at_ms)).await?;
+                let body = (found, home.service.past().compacted_revision());
                 Ok(Answer { header: home.service.header(), body, replayed: false })
             })
         });
@@ -83,8 +84,8 @@ impl Client {
         let op = RevertOp { range: range.clone(), to, seen: None, leased: false };
         let asked = self.ask(member, move |home| {
             Box::pin(async move {
-                let plan = home.service.plan_revert(&context, op).await?.body;
-                home.service.revert(&context, plan, None).await
+                let plan = home.service.past().plan_revert(&context, op).await?.body;
+                home.service.past().revert(&context, plan, None).await
             })
         });
         let Settled::Answer(answer) = asked.await else { return };

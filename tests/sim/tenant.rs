@@ -39,7 +39,9 @@ impl Client {
             if let Some(to) = self.anyone() {
                 let (context, new) = (self.context(), name.clone());
                 let made = self.ask(to, move |home| {
-                    Box::pin(async move { home.service.namespace_create(&context, &new, |limits| limits).await })
+                    Box::pin(
+                        async move { home.service.namespace_table().create(&context, &new, |limits| limits).await },
+                    )
                 });
                 if matches!(made.await, Settled::Answer(..)) || self.is_over() {
                     return Stay { name, ..Stay::default() };
@@ -56,10 +58,11 @@ impl Client {
         let changed = self.ask(to, move |home| {
             Box::pin(async move {
                 if !stays {
-                    return home.service.namespace_delete(&context, &name).await;
+                    return home.service.namespace_table().delete(&context, &name).await;
                 }
                 let set = |(limits, hosts)| (NamespaceLimits { keys: Some(keys), ..limits }, hosts);
-                let Answer { header, replayed, .. } = home.service.namespace_set(&context, &name, set).await?;
+                let Answer { header, replayed, .. } =
+                    home.service.namespace_table().update(&context, &name, set).await?;
                 Ok(Answer { header, replayed, body: () })
             })
         });
@@ -70,7 +73,9 @@ impl Client {
         let Some(to) = self.anyone() else { return Settled::No };
         let (context, name) = (self.context(), stay.name.clone());
         let asked = self.ask(to, move |home| {
-            Box::pin(async move { home.service.open(&name).await?.txn(&context, one(op), None).await })
+            Box::pin(
+                async move { home.service.login().enter_public(&name).await?.kv().txn(&context, one(op), None).await },
+            )
         });
         asked.await
     }
@@ -94,7 +99,13 @@ impl Client {
         let asked = self.ask(to, move |home| {
             Box::pin(async move {
                 let range = RangeOp::newest(KeyRange::key("counter"));
-                home.service.open(&name).await?.range(&context, ReadOptions::default(), range).await
+                home.service
+                    .login()
+                    .enter_public(&name)
+                    .await?
+                    .kv()
+                    .range(&context, ReadOptions::default(), range)
+                    .await
             })
         });
         let found = match asked.await {
@@ -120,7 +131,9 @@ impl Client {
         let (context, name, ttl_ms) = (self.context(), stay.name.clone(), self.rng.between(1_000, 3_000));
         let grant = LeaseGrant { id: Some(id), ttl_ms, label: LeaseLabel::default() };
         let granted = self.ask(to, move |home| {
-            Box::pin(async move { home.service.open(&name).await?.lease_grant(&context, grant, None).await })
+            Box::pin(async move {
+                home.service.login().enter_public(&name).await?.lease().grant(&context, grant, None).await
+            })
         });
         if matches!(granted.await, Settled::Answer(..)) {
             let (key, value) = (Bytes::from(self.fresh("leased")), Bytes::from_static(b"v"));

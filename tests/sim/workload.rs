@@ -233,7 +233,7 @@ impl Client {
         };
         let reading = self.net.ask(to, lasts * 3, move |home| {
             Box::pin(async move {
-                let mut stream = home.service.watch(&context, request).await.ok()?.body;
+                let mut stream = home.service.watches().open(&context, request).await.ok()?.body;
                 let reading = async {
                     while let Some(step) = stream.next().await {
                         if !note(&ledger, at, step) {
@@ -276,7 +276,7 @@ impl Client {
         let mut sent_us = self.net.now_us();
         let grant = LeaseGrant { id: Some(id), ttl_ms, label: LeaseLabel::default() };
         let granted =
-            self.ask(to, move |home| Box::pin(async move { home.service.lease_grant(&context, grant, None).await }));
+            self.ask(to, move |home| Box::pin(async move { home.service.lease().grant(&context, grant, None).await }));
         let Settled::Answer(..) = granted.await else { return None };
         let branch = Branch { puts: vec![(key.clone(), value.clone())], deletes: Vec::new() };
         let (fate, _) = self.write(write(who, branch), one(put(&key, &value, LeaseChoice::Attach(id)))).await;
@@ -292,7 +292,7 @@ impl Client {
             sent_us = self.net.now_us();
             let context = self.context();
             let kept =
-                self.ask(to, move |home| Box::pin(async move { home.service.lease_keep_alive(&context, id).await }));
+                self.ask(to, move |home| Box::pin(async move { home.service.lease().keep_alive(&context, id).await }));
             match kept.await {
                 Settled::Answer(..) => self.ledger.book().leases[at].sent_us = sent_us,
                 Settled::Refused => return None,
@@ -322,7 +322,7 @@ impl Client {
         let context = Context { timeout: Duration::from_secs(3), ..self.context() };
         let asked_us = self.net.now_us();
         let asked = self.ask(to, move |home| {
-            Box::pin(async move { home.service.claim_acquire(&context, request, wait, None).await })
+            Box::pin(async move { home.service.claim().acquire(&context, request, wait, None).await })
         });
         let Settled::Answer(answer) = asked.await else { return None };
         let Acquired::Held(claim) = answer.body else { return None };
@@ -344,7 +344,7 @@ impl Client {
         if self.rng.percent(70) {
             let (to, context) = (self.anyone()?, self.context());
             let released = self.ask(to, move |home| {
-                Box::pin(async move { home.service.claim_release(&context, (&of, lease), None).await })
+                Box::pin(async move { home.service.claim().release(&context, &of, lease, None).await })
             });
             released.await;
         }
@@ -357,7 +357,7 @@ impl Client {
         let (to, context) = (self.anyone()?, self.context());
         let context = Context { fences: vec![fence], ..context };
         let txn = one(put(&key, &value, LeaseChoice::Detach));
-        let asked = self.ask(to, move |home| Box::pin(async move { home.service.txn(&context, txn, None).await }));
+        let asked = self.ask(to, move |home| Box::pin(async move { home.service.kv().txn(&context, txn, None).await }));
         if let Settled::Answer(answer) = asked.await {
             self.ledger.acked(answer.header.revision);
         }

@@ -139,7 +139,8 @@ impl World {
     /// Who leads in the newest term that anyone leads in.
     pub(crate) fn leader(&self) -> Option<MemberId> {
         let processes = self.hosts.values().filter_map(|host| Some((host.id, host.process.as_ref()?)));
-        let leading = processes.filter_map(|(id, process)| Some(((*process.consensus.leading().borrow())?, id)));
+        let leading =
+            processes.filter_map(|(id, process)| Some(((*process.consensus.leader().watch_term().borrow())?, id)));
         leading.max().map(|(_, id)| id)
     }
 
@@ -322,7 +323,7 @@ impl World {
     /// The members, as their leader knows them.
     fn members(&self) -> Vec<MemberId> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id)?.process.as_ref());
-        leader.map(|process| process.consensus.members().into_keys().collect()).unwrap_or_default()
+        leader.map(|process| process.consensus.roster().list().into_keys().collect()).unwrap_or_default()
     }
 
     fn heal(&mut self) {

@@ -41,7 +41,7 @@ changes! {
             request: Request<pb::AuthStatusRequest>,
         ) -> Result<Response<pb::AuthStatusResponse>, Status> {
             let context = self.context(&request)?;
-            let answer = self.service().auth_status(&context).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().auth().read_status(&context).await.map_err(|failure| self.failed(&failure))?;
             Ok(Response::new(pb::AuthStatusResponse {
                 header: Some(header(&answer.header)),
                 enabled: answer.body.enabled,
@@ -56,7 +56,7 @@ changes! {
             let context = self.context(&request)?;
             let from = client(request.extensions());
             let pb::AuthenticateRequest { name, password } = request.into_inner();
-            let answer = self.service().authenticate(&context, from, (name, Password::new(password)), None).await;
+            let answer = self.service().login().authenticate(&context, from, name, Password::new(password), None).await;
             let answer = answer.map_err(|failure| self.failed(&failure))?;
             let header = Some(header(&answer.header));
             Ok(Response::new(pb::AuthenticateResponse { header, token: answer.body.into_text() }))
@@ -68,7 +68,7 @@ changes! {
         ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
             let context = self.context(&request)?;
             let name = request.into_inner().name;
-            let answer = self.service().user(&context, &name).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().accounts().list_user_roles(&context, &name).await.map_err(|failure| self.failed(&failure))?;
             Ok(Response::new(pb::AuthUserGetResponse { header: Some(header(&answer.header)), roles: answer.body }))
         }
 
@@ -77,7 +77,7 @@ changes! {
             request: Request<pb::AuthUserListRequest>,
         ) -> Result<Response<pb::AuthUserListResponse>, Status> {
             let context = self.context(&request)?;
-            let answer = self.service().users(&context).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().accounts().list_names(&context).await.map_err(|failure| self.failed(&failure))?;
             Ok(Response::new(pb::AuthUserListResponse { header: Some(header(&answer.header)), users: answer.body }))
         }
 
@@ -87,7 +87,7 @@ changes! {
         ) -> Result<Response<pb::AuthRoleGetResponse>, Status> {
             let context = self.context(&request)?;
             let role = request.into_inner().role;
-            let answer = self.service().role(&context, &role).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().rbac().list_permissions(&context, &role).await.map_err(|failure| self.failed(&failure))?;
             // As etcd shows root: everything from the empty key on.
             let everything = || vec![Permission { range: KeyRange::all(), access: Access::ReadWrite }];
             let permissions = answer.body.unwrap_or_else(everything);
@@ -100,31 +100,31 @@ changes! {
             request: Request<pb::AuthRoleListRequest>,
         ) -> Result<Response<pb::AuthRoleListResponse>, Status> {
             let context = self.context(&request)?;
-            let answer = self.service().roles(&context).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().rbac().list_names(&context).await.map_err(|failure| self.failed(&failure))?;
             Ok(Response::new(pb::AuthRoleListResponse { header: Some(header(&answer.header)), roles: answer.body }))
         }
     }
-    auth_enable AuthEnableRequest AuthEnableResponse |service, context, _asked| service.auth_enable(context);
-    auth_disable AuthDisableRequest AuthDisableResponse |service, context, _asked| service.auth_disable(context);
+    auth_enable AuthEnableRequest AuthEnableResponse |service, context, _asked| service.accounts().enable_auth(context);
+    auth_disable AuthDisableRequest AuthDisableResponse |service, context, _asked| service.accounts().disable_auth(context);
     user_add AuthUserAddRequest AuthUserAddResponse |service, context, asked| {
         let has_none = asked.options.is_some_and(|options| options.no_password);
-        service.user_add(context, asked.name, (!has_none).then(|| Password::new(asked.password)))
+        service.accounts().add(context, asked.name, (!has_none).then(|| Password::new(asked.password)))
     };
     user_delete AuthUserDeleteRequest AuthUserDeleteResponse |service, context, asked|
-        service.user_delete(context, asked.name);
+        service.accounts().delete(context, asked.name);
     user_change_password AuthUserChangePasswordRequest AuthUserChangePasswordResponse |service, context, asked|
-        service.user_password(context, asked.name, Password::new(asked.password));
+        service.accounts().set_password(context, asked.name, Password::new(asked.password));
     user_grant_role AuthUserGrantRoleRequest AuthUserGrantRoleResponse |service, context, asked|
-        service.user_grant(context, asked.user, asked.role);
+        service.accounts().grant_role(context, asked.user, asked.role);
     user_revoke_role AuthUserRevokeRoleRequest AuthUserRevokeRoleResponse |service, context, asked|
-        service.user_revoke(context, asked.name, asked.role);
-    role_add AuthRoleAddRequest AuthRoleAddResponse |service, context, asked| service.role_add(context, asked.name);
+        service.accounts().revoke_role(context, asked.name, asked.role);
+    role_add AuthRoleAddRequest AuthRoleAddResponse |service, context, asked| service.rbac().add(context, asked.name);
     role_delete AuthRoleDeleteRequest AuthRoleDeleteResponse |service, context, asked|
-        service.role_delete(context, asked.role);
+        service.rbac().delete(context, asked.role);
     role_grant_permission AuthRoleGrantPermissionRequest AuthRoleGrantPermissionResponse |service, context, asked|
-        service.role_grant(context, asked.name, permission_of(asked.perm)?);
+        service.rbac().grant(context, asked.name, permission_of(asked.perm)?);
     role_revoke_permission AuthRoleRevokePermissionRequest AuthRoleRevokePermissionResponse |service, context, asked|
-        service.role_revoke(context, asked.role, range_of(asked.key, asked.range_end));
+        service.rbac().revoke(context, asked.role, range_of(asked.key, asked.range_end));
 }
 
 fn permission_of(given: Option<authpb::Permission>) -> Result<Permission, Status> {

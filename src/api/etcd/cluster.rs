@@ -27,14 +27,14 @@ impl Cluster for Door {
         let context = self.context(&request)?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
         let peer_url = one_url(peer_ur_ls)?;
-        if self.service().members().iter().any(|member| member.peer_url == peer_url) {
+        if self.service().membership().list().iter().any(|member| member.peer_url == peer_url) {
             return Err(known(PEER_URL_EXISTS));
         }
         // etcd names a member when it starts; here it is known by its address until then.
         let name = peer_url.split_once("://").map_or(peer_url.as_str(), |(_, address)| address).replace(':', "-");
         let id = self.state.entropy.positive_id().unsigned_abs() >> 10 | 1;
         let new = NewMember { id, name, peer_url, client_url: String::new(), to_vote: !is_learner };
-        let answer = in_turn(|| self.service().add_member(&context, new.clone())).await;
+        let answer = in_turn(|| self.service().membership().add(&context, new.clone())).await;
         let answer = answer.map_err(|failure| self.failed(&failure))?;
         let members = self.all();
         let member = members.iter().find(|member| member.id == answer.body.id).cloned();
@@ -48,7 +48,7 @@ impl Cluster for Door {
         let context = self.context(&request)?;
         let member = self.known(request.into_inner().id)?;
         let name = named(member.id);
-        let answer = in_turn(|| self.service().remove_member(&context, &name, false)).await;
+        let answer = in_turn(|| self.service().membership().remove(&context, &name, false)).await;
         let header = self.changed(answer.map(|answer| answer.header))?;
         Ok(Response::new(pb::MemberRemoveResponse { header, members: self.all() }))
     }
@@ -63,7 +63,7 @@ impl Cluster for Door {
         let member = self.known(id)?;
         let patch = MemberPatch { peer_url: Some(peer_url), ..MemberPatch::default() };
         let name = named(member.id);
-        let answer = in_turn(|| self.service().patch_member(&context, &name, patch.clone())).await;
+        let answer = in_turn(|| self.service().membership().update(&context, &name, patch.clone())).await;
         let header = self.changed(answer.map(|answer| answer.header))?;
         Ok(Response::new(pb::MemberUpdateResponse { header, members: self.all() }))
     }
@@ -80,7 +80,7 @@ impl Cluster for Door {
         if let Some(url) = &self.url
             && let Some((scheme, _)) = url.split_once("://")
         {
-            let addresses = self.service().find_namespace_addresses(url).await;
+            let addresses = self.service().ports().find_addresses(url).await;
             for member in &mut members {
                 if let Some(address) = addresses.get(&member.id) {
                     member.client_ur_ls = vec![format!("{scheme}://{address}")];
@@ -100,7 +100,7 @@ impl Cluster for Door {
             return Err(known(MEMBER_NOT_LEARNER));
         }
         let name = named(member.id);
-        let answer = in_turn(|| self.service().promote_member(&context, &name, Duration::ZERO, LAG_MAX)).await;
+        let answer = in_turn(|| self.service().membership().promote(&context, &name, Duration::ZERO, LAG_MAX)).await;
         let header = self.changed(answer.map(|answer| answer.header))?;
         Ok(Response::new(pb::MemberPromoteResponse { header, members: self.all() }))
     }
@@ -153,7 +153,7 @@ impl Door {
 
     /// Clients go on by the addresses that this tells: those of a namespace stay in it.
     fn all(&self) -> Vec<pb::Member> {
-        let members = self.service().members().into_iter().map(member);
+        let members = self.service().membership().list().into_iter().map(member);
         if self.service().namespace().is_none() {
             return members.collect();
         }
@@ -162,7 +162,7 @@ impl Door {
     }
 
     fn known(&self, id: u64) -> Result<KnownMember, Status> {
-        let found = self.service().members().into_iter().find(|member| member.id == id);
+        let found = self.service().membership().list().into_iter().find(|member| member.id == id);
         found.ok_or_else(|| known(MEMBER_NOT_FOUND))
     }
 

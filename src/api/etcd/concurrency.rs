@@ -45,7 +45,8 @@ impl Lock for Door {
             ..pb::DeleteRangeRequest::default()
         });
         let op = op.map_err(|status| unknown(status.message()))?;
-        let answer = self.service().operation(&context, op, None).await.map_err(|failure| self.passed_on(&failure))?;
+        let answer =
+            self.service().kv().run_op(&context, op, None).await.map_err(|failure| self.passed_on(&failure))?;
         Ok(Response::new(lock::UnlockResponse { header: Some(header(&answer.header)) }))
     }
 }
@@ -72,7 +73,7 @@ impl Election for Door {
         let context = self.context(&request)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
         let entry = entry_of(leader)?;
-        let answer = self.service().queue_rewrite(&context, &entry, value).await;
+        let answer = self.service().queue().set_value(&context, &entry, value).await;
         let answer = answer.map_err(|failure| self.passed_on(&failure))?;
         if !answer.body {
             return Err(unknown(NOT_LEADER));
@@ -85,7 +86,7 @@ impl Election for Door {
         request: Request<election::LeaderRequest>,
     ) -> Result<Response<election::LeaderResponse>, Status> {
         let context = self.context(&request)?;
-        let answer = self.service().queue_first(&context, request.into_inner().name).await;
+        let answer = self.service().queue().get_first(&context, request.into_inner().name).await;
         let answer = answer.map_err(|failure| self.passed_on(&failure))?;
         let kv = answer.body.ok_or_else(|| unknown(NO_LEADER))?;
         Ok(Response::new(election::LeaderResponse { header: Some(header(&answer.header)), kv: Some(key_value(kv)) }))
@@ -97,7 +98,7 @@ impl Election for Door {
     ) -> Result<Response<Answers<election::LeaderResponse>>, Status> {
         let context = self.stream_context(&request)?;
         let name = request.into_inner().name;
-        let observer = self.service().queue_observe(&context, name).map_err(|failure| self.passed_on(&failure))?;
+        let observer = self.service().queue().observe(&context, name).map_err(|failure| self.passed_on(&failure))?;
         Ok(Response::new(leaders(self.clone(), observer)))
     }
 
@@ -107,7 +108,8 @@ impl Election for Door {
     ) -> Result<Response<election::ResignResponse>, Status> {
         let context = self.context(&request)?;
         let entry = entry_of(request.into_inner().leader)?;
-        let answer = self.service().queue_leave(&context, &entry).await.map_err(|failure| self.passed_on(&failure))?;
+        let answer =
+            self.service().queue().leave(&context, &entry).await.map_err(|failure| self.passed_on(&failure))?;
         Ok(Response::new(election::ResignResponse { header: Some(header(&answer.header)) }))
     }
 }
@@ -149,7 +151,7 @@ impl Door {
         wait: Option<Duration>,
     ) -> Result<(pb::ResponseHeader, QueueEntry), Status> {
         let request = QueueRequest { name, lease: Some(lease).filter(|id| *id != 0), ttl_ms: SESSION_TTL_MS, value };
-        let entered = self.service().queue_enter(context, request);
+        let entered = self.service().queue().enter(context, request);
         let entered = match wait {
             Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown(OVER))?,
             None => entered.await,

@@ -363,7 +363,7 @@ async fn unary(answer: Response, method: &MethodDescriptor, service: Service) ->
     let mut piece = move || {
         let mut json = Vec::new();
         let goes_on = transcript.write(&mut json, PIECE_BYTES)?;
-        Ok::<_, String>((service.charge(json.len()).hold(json.into()), goes_on))
+        Ok::<_, String>((service.admission().charge(json.len()).hold(json.into()), goes_on))
     };
     match piece() {
         Ok((all, false)) => answered(StatusCode::OK, Body::from(all)),
@@ -407,7 +407,7 @@ async fn streamed(answer: Response, method: &MethodDescriptor, service: Service,
                 Ok(None) => fault.get().map(|status| (Ok(stream_error(status)), None)),
                 // What watches have still to say has bounds of its own.
                 Ok(Some(line)) if waits => Some((Ok::<_, io::Error>(line), Some((frames, None)))),
-                Ok(Some(line)) => Some((Ok(service.charge(line.len()).hold(line)), Some((frames, None)))),
+                Ok(Some(line)) => Some((Ok(service.admission().charge(line.len()).hold(line)), Some((frames, None)))),
                 Err(status) => Some((Ok(stream_error(fault.get().unwrap_or(&status))), None)),
             }
         }

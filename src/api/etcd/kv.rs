@@ -86,7 +86,7 @@ impl Kv for Door {
         let request = request.into_inner();
         let admission = self.admit(self.within_limit(&request)?)?;
         let txn = convert::txn(request, TXN_OPS_MAX)?;
-        let answer = self.service().txn(&context, txn, None).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().kv().txn(&context, txn, None).await.map_err(|failure| self.failed(&failure))?;
         let Reply::Txn(reply) = answer.body else { return Err(odd()) };
         let has_written = convert::writes(&reply);
         let reply = Pieces::of(convert::txn_reply(header(&answer.header), reply)?)?;
@@ -104,7 +104,7 @@ impl Kv for Door {
         let context = self.context(&request)?;
         // Nothing is read below the revision from here on; space is given back in the background either way.
         let target = CompactTarget::Revision(request.into_inner().revision);
-        let answer = self.service().compact(&context, target).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().past().compact(&context, target).await.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(pb::CompactionResponse { header: Some(header(&answer.header)) }))
     }
 }
@@ -145,7 +145,7 @@ impl Door {
         read: ReadOptions,
         op: RangeOp,
     ) -> Result<Response<pb::RangeResponse>, Status> {
-        let answer = self.service().range(context, read, op).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().kv().range(context, read, op).await.map_err(|failure| self.failed(&failure))?;
         self.answer(Pieces::of(convert::range_reply(Some(header(&answer.header)), answer.body))?)
     }
 
@@ -174,7 +174,7 @@ impl Door {
                 }
                 Err(status) => return Err(status),
             };
-            let more = self.service().admit_more(&mut admission, pieces::weight(&reply.kvs));
+            let more = self.service().admission().extend(&mut admission, pieces::weight(&reply.kvs));
             more.map_err(|failure| self.failed(&failure))?;
             kvs.append(&mut reply.kvs);
         }
@@ -182,7 +182,7 @@ impl Door {
     }
 
     async fn write(&self, context: &Context, op: Op) -> Result<(pb::ResponseHeader, OpReply), Status> {
-        let answer = self.service().operation(context, op, None).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().kv().run_op(context, op, None).await.map_err(|failure| self.failed(&failure))?;
         let Answer { header: at, body: Reply::Txn(TxnReply { mut results, .. }), .. } = answer else {
             return Err(odd());
         };
@@ -222,7 +222,7 @@ impl Rest {
             None => self.op.limit,
         };
         let page = RangeOp { limit: self.keys.min(left), bytes_max: PAGE_BYTES, ..self.op.clone() };
-        let answer = door.service().range(&self.context, self.read, page).await;
+        let answer = door.service().kv().range(&self.context, self.read, page).await;
         let answer = answer.map_err(|failure| door.failed(&failure))?;
         let page = answer.body;
         self.keys = self.keys.saturating_mul(4).min(PAGE_KEYS);

@@ -34,7 +34,7 @@ impl Lease for Door {
         let id = Some(request.id).filter(|id| *id != 0);
         let grant = LeaseGrant { id, ttl_ms, ..LeaseGrant::default() };
         let answer =
-            self.service().lease_grant(&context, grant, None).await.map_err(|failure| self.failed(&failure))?;
+            self.service().lease().grant(&context, grant, None).await.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(pb::LeaseGrantResponse {
             header: Some(header(&answer.header)),
             id: answer.body.id,
@@ -49,7 +49,8 @@ impl Lease for Door {
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
         let context = self.context(&request)?;
         let id = request.into_inner().id;
-        let answer = self.service().lease_revoke(&context, id, None).await.map_err(|failure| self.failed(&failure))?;
+        let answer =
+            self.service().lease().revoke(&context, id, None).await.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(pb::LeaseRevokeResponse { header: Some(header(&answer.header)) }))
     }
 
@@ -70,11 +71,11 @@ impl Lease for Door {
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         if keys {
             // Some of them would look like all of them.
-            let allowed = self.service().may(&context, &Need::LeaseKeys(id));
+            let allowed = self.service().auth().require(&context, &Need::LeaseKeys(id));
             allowed.map_err(|failure| self.failed(&failure))?;
         }
         let keys = keys.then_some(usize::MAX);
-        match self.service().lease_info(&context, ReadOptions::default(), id, keys).await {
+        match self.service().lease().describe(&context, ReadOptions::default(), id, keys).await {
             Ok(answer) => Ok(Response::new(pb::LeaseTimeToLiveResponse {
                 header: Some(header(&answer.header)),
                 id,
@@ -98,7 +99,7 @@ impl Lease for Door {
         let mut leases = Vec::new();
         let mut list = LeaseList { implicit: true, limit: PAGE, ..LeaseList::default() };
         loop {
-            let page = self.service().leases(&context, ReadOptions::default(), list.clone()).await;
+            let page = self.service().lease().list(&context, ReadOptions::default(), list.clone()).await;
             let page = page.map_err(|failure| self.failed(&failure))?;
             leases.extend(page.body.items.iter().map(|lease| pb::LeaseStatus { id: lease.id }));
             match page.body.next {
@@ -122,7 +123,7 @@ impl Door {
         if needs_leader && !self.has_leader() {
             return Err(known(NO_LEADER));
         }
-        match self.service().lease_keep_alive(context, id).await {
+        match self.service().lease().keep_alive(context, id).await {
             Ok(answer) => {
                 Ok(pb::LeaseKeepAliveResponse { header: Some(header(&answer.header)), id, ttl: seconds(answer.body) })
             }

@@ -42,7 +42,7 @@ impl Maintenance for Door {
             }
             // An alarm here is a fact about the store: it goes when its cause does, and not before.
             AlarmAction::Deactivate => {
-                let allowed = self.service().authorize(&context.caller, &Demand::on_call());
+                let allowed = self.service().auth().authorize(&context.caller, &Demand::on_call());
                 allowed.map_err(|failure| self.failed(&failure))?;
                 Ok(Response::new(pb::AlarmResponse { header: Some(self.now()), alarms: Vec::new() }))
             }
@@ -52,7 +52,7 @@ impl Maintenance for Door {
 
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
         self.context(&request)?;
-        let (status, leader) = (self.service().status(), self.service().leader_id());
+        let (status, leader) = (self.service().health().status(), self.service().membership().leader_id());
         let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let mut errors: Vec<String> =
             self.alarms().iter().map(|alarm| format!("memberID:{} alarm:NOSPACE ", alarm.member_id)).collect();
@@ -87,7 +87,7 @@ impl Maintenance for Door {
 
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let context = self.context(&request)?;
-        let answer = self.service().hash(&context, None).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().kv().hash_state(&context, None).await.map_err(|failure| self.failed(&failure))?;
         // The first 32 of its bits.
         let hash = answer.body.hash.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
         let hash = hash.ok_or_else(|| Status::internal("etcdserver: the hash is none"))?;
@@ -97,7 +97,7 @@ impl Maintenance for Door {
     async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
         let context = self.context(&request)?;
         let revision = request.into_inner().revision.max(0);
-        let status = self.service().status();
+        let status = self.service().health().status();
         let hash_revision = if revision == 0 { status.revision } else { revision };
         let hash = self.hash_at(&context, hash_revision).await?;
         let compact_revision = status.compacted_revision;
@@ -109,7 +109,7 @@ impl Maintenance for Door {
         request: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Answers<pb::SnapshotResponse>>, Status> {
         let context = Context { timeout: SNAPSHOT, ..self.context(&request)? };
-        let answer = self.service().snapshot(&context).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self.service().backup().take_snapshot(&context).await.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(chunks(answer.body)))
     }
 
@@ -119,10 +119,10 @@ impl Maintenance for Door {
     ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
         let context = self.context(&request)?;
         let target = request.into_inner().target_id;
-        if !self.service().members().iter().any(|member| member.id == target) {
+        if !self.service().membership().list().iter().any(|member| member.id == target) {
             return Err(known(BAD_TRANSFEREE));
         }
-        let moved = self.service().move_leader(&context, Some(&format!("{target:x}"))).await;
+        let moved = self.service().membership().transfer_leadership(&context, Some(&format!("{target:x}"))).await;
         let moved = moved.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(pb::MoveLeaderResponse { header: Some(header(&moved.header)) }))
     }
@@ -166,7 +166,7 @@ fn chunks(image: SnapshotStream) -> Answers<pb::SnapshotResponse> {
 
 impl Door {
     fn alarms(&self) -> Vec<pb::AlarmMember> {
-        let status = self.service().status();
+        let status = self.service().health().status();
         let full = status.alarms.contains(&"storage-full");
         let alarm = pb::AlarmMember { member_id: status.id, alarm: i32::from(pb::AlarmType::Nospace) };
         if full { vec![alarm] } else { Vec::new() }
@@ -179,7 +179,7 @@ impl Door {
         let mut op =
             RangeOp { revision, limit: HASH_PAGE_KEYS, bytes_max: HASH_PAGE_BYTES, ..RangeOp::newest(KeyRange::all()) };
         loop {
-            let page = self.service().range(context, read, op.clone()).await;
+            let page = self.service().kv().range(context, read, op.clone()).await;
             let page = page.map_err(|failure| self.failed(&failure))?.body;
             for kv in &page.kvs {
                 let length = u64::try_from(kv.key.len()).unwrap_or(u64::MAX);

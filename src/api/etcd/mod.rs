@@ -305,11 +305,11 @@ impl Door {
     }
 
     fn admit(&self, bytes: usize) -> Result<Admission, Status> {
-        self.service().admit(bytes.saturating_add(CALL_BYTES)).map_err(|failure| self.failed(&failure))
+        self.service().admission().admit(bytes.saturating_add(CALL_BYTES)).map_err(|failure| self.failed(&failure))
     }
 
     fn has_leader(&self) -> bool {
-        self.service().leader_id().is_some()
+        self.service().membership().leader_id().is_some()
     }
 
     /// The client asks to be refused, or cut off, while nobody leads.

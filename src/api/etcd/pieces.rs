@@ -296,8 +296,8 @@ impl Body for Counted {
             return Poll::Ready(frame);
         }
         let share = match self.counting {
-            Counting::IfThereIsRoom => self.service.admit(bytes),
-            Counting::Always => Ok(self.service.charge(bytes)),
+            Counting::IfThereIsRoom => self.service.admission().admit(bytes),
+            Counting::Always => Ok(self.service.admission().charge(bytes)),
         };
         Poll::Ready(match share {
             Ok(share) => frame.map(|frame| frame.map(|frame| frame.map_data(|bytes| share.hold(bytes)))),

@@ -68,7 +68,7 @@ impl Watch for Door {
         let (out, answers) = queue(self.service().stopping().clone());
         let (follow, followed) = mpsc::channel(1);
         // Whom nobody knows opens no watch.
-        let group = self.service().watch_group(caller.clone().unwrap_or(Caller::Anonymous));
+        let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
         let group = group.map_err(|failure| self.failed(&failure))?;
         let side = Arc::new(Side { door: self.clone(), group, watches: Watches::default(), out });
         let session = Session { side, caller, address: client(request.extensions()), trail, follow };
@@ -287,7 +287,7 @@ impl Session {
         };
         let at = header(&self.side.door.service().header());
         let created = |watch_id| pb::WatchResponse { header: Some(at), watch_id, created: true, ..Default::default() };
-        let opened = self.side.door.service().watch(&context, request).await;
+        let opened = self.side.door.service().watches().open(&context, request).await;
         if let (Some(trail), Err(failure)) = (&trail, &opened) {
             trail.failed(failure);
         }
@@ -309,7 +309,7 @@ impl Session {
                     id,
                     stream: answer.body,
                     fragment: create.fragment,
-                    compacted: self.side.door.service().compacted_revision(),
+                    compacted: self.side.door.service().past().compacted_revision(),
                     notify: create.progress_notify,
                     bell,
                     _ended: ended.drop_guard(),

@@ -29,7 +29,7 @@ pub(crate) async fn livez(call: &mut Call) -> Outcome {
 pub(crate) async fn readyz(call: &mut Call) -> Outcome {
     let query = call.query_repeating(&PROBE, REPEATABLE)?;
     let timeout = query.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
-    let checks = call.state.service.readiness(timeout).await;
+    let checks = call.state.service.health().check_readiness(timeout).await;
     answer(call, &query, "readyz", &checks)
 }
 
@@ -117,7 +117,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
     let serializable = query.flag("serializable")?;
     let timeout = query.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
     let excluded = excluded(&query);
-    let status = call.service.status();
+    let status = call.service.health().status();
     // What is broken in one namespace is for that one to tell.
     let is_elsewhere = |alarm: &str| alarm == NAMESPACE_STOPPED && call.service.namespace().is_none();
     let alarms = status.alarms.iter().filter(|alarm| {
@@ -130,7 +130,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
         None if serializable => String::new(),
         None if status.leader.is_none() => "RAFT NO LEADER".to_owned(),
         None => {
-            let checks = call.state.service.readiness(timeout).await;
+            let checks = call.state.service.health().check_readiness(timeout).await;
             checks
                 .into_iter()
                 .filter(|check| check.vital)

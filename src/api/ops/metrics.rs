@@ -18,9 +18,9 @@ pub(crate) async fn metrics(call: &mut Call) -> Outcome {
     // Scrapers may be configured with parameters of their own, so none are refused here.
     let mut page = String::with_capacity(64 << 10);
     let written = if call.service.namespace().is_some() {
-        encode(&mut page, &of_namespace(&call.service.status()))
+        encode(&mut page, &of_namespace(&call.service.health().status()))
     } else {
-        call.service.note_sizes();
+        call.service.health().update_size_metrics();
         encode(&mut page, &call.state.registry)
     };
     written.map_err(|_| Problem::new(Code::Internal, "the metrics could not be written"))?;

@@ -43,7 +43,7 @@ pub(crate) async fn version(call: &mut Call) -> Outcome {
 /// Twenty lines for somebody who has just found this port.
 pub(crate) async fn root(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
-    let status = call.state.service.status();
+    let status = call.state.service.health().status();
     let named = call.parts.uri.authority().map(|authority| authority.as_str().to_owned());
     let host = call.parts.headers.get(HOST).and_then(|host| host.to_str().ok()).map(str::to_owned);
     let address = named.or(host).unwrap_or_else(|| call.state.options.listen.to_string());

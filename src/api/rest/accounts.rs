@@ -14,7 +14,9 @@ use crate::env::moment;
 use crate::model::Need;
 use crate::model::rule::{Rule, list_rules};
 use crate::service::auth::RoleEdit;
-use crate::service::{Answer, Context, Header, Holdings, KeyHolder, KeyInfo, Password, RoleInfo, Service, UserInfo};
+use crate::service::{
+    Answer, Context, Header, Holdings, KeyHolder, KeyInfo, Password, RoleInfo, Service, StoredRole, UserInfo,
+};
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
@@ -161,24 +163,29 @@ fn write_holdings(json: &mut Writer, Holdings { tokens, leases, claims }: &Holdi
 pub(crate) async fn users(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.user_infos(&call.context(&query)?).await?;
+    let answer = call.service.accounts().list(&call.context(&query)?).await?;
     let service = call.service.clone();
-    list(call, "users", &answer, |json, user| write_user_and(json, user, service.last_login_ms(&user.name), |_| ()))
+    list(call, "users", &answer, |json, user| {
+        write_user_and(json, user, service.accounts().last_login_ms(&user.name), |_| ())
+    })
 }
 
 pub(crate) async fn user(call: &mut Call) -> Outcome {
     let query = call.query(&USER_GET)?;
     call.accepts(&["application/json"])?;
     let (service, context, name) = (call.service.clone(), call.context(&query)?, call.require_name("name", "user")?);
-    let Answer { header, body: user, .. } = service.user_info(&context, &name).await?;
-    let holdings = if query.flag("details")? { Some(service.list_holdings(&context, &name).await?) } else { None };
+    let Answer { header, body: user, .. } = service.accounts().describe(&context, &name).await?;
+    let holdings =
+        if query.flag("details")? { Some(service.accounts().list_holdings(&context, &name).await?) } else { None };
     let write_details = |json: &mut Writer| {
         let Some(holdings) = &holdings else { return };
         json.name("rules");
-        rules::write(json, service.list_role_rules(&user.roles));
+        rules::write(json, service.rbac().list_rules(&user.roles));
         write_holdings(json, holdings);
     };
-    one(call, StatusCode::OK, header, |json| write_user_and(json, &user, service.last_login_ms(&name), write_details))
+    one(call, StatusCode::OK, header, |json| {
+        write_user_and(json, &user, service.accounts().last_login_ms(&name), write_details)
+    })
 }
 
 pub(crate) async fn add_user(call: &mut Call) -> Outcome {
@@ -188,7 +195,7 @@ pub(crate) async fn add_user(call: &mut Call) -> Outcome {
     let password = fields.text("password")?.map(|password| Password::new(password.into_owned()));
     let roles = strings(&mut fields, "roles")?.unwrap_or_default();
     fields.finish()?;
-    let answer = call.service.user_create(&context, name, password, roles).await?;
+    let answer = call.service.accounts().create(&context, name, password, roles).await?;
     let reply = one(call, StatusCode::CREATED, answer.header, |json| write_user(json, &answer.body))?;
     Ok(located(reply, "users", &answer.body.name))
 }
@@ -198,7 +205,7 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
     let (context, body) = change(call).await?;
     call.service.confirm(&context).await?;
     let (as_root, is_own) =
-        (call.service.may(&context, &Need::Administer), call.service.is_own_account(&call.caller, &name));
+        (call.service.auth().require(&context, &Need::Administer), call.service.accounts().is_own(&call.caller, &name));
     if !is_own {
         as_root.clone()?;
     }
@@ -216,13 +223,13 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
                 (None, Ok(Credentials::Password { password, .. })) => password,
                 (None, _) => return Err(missing("current_password").hint("send it too, or use `tenure passwd`")),
             };
-            call.service.change_own_password(&context, client(&call.parts.extensions), &current, new).await?
+            call.service.accounts().change_own_password(&context, client(&call.parts.extensions), &current, new).await?
         }
         _ if current.is_some() => {
             return Err(Problem::body("`current_password` is only for changing your own password, without `roles`")
                 .text("parameter", "current_password"));
         }
-        password => call.service.user_change(&context, &name, password, roles).await?,
+        password => call.service.accounts().update(&context, &name, password, roles).await?,
     };
     one(call, StatusCode::OK, answer.header, |json| write_user(json, &answer.body))
 }
@@ -231,7 +238,8 @@ pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "user")?;
     let query = call.query(&USER_DELETE)?;
     idempotency::refuse(call)?;
-    let answer = call.service.remove_user(&call.context(&query)?, &name, query.flag("all")?).await?;
+    let answer =
+        call.service.accounts().delete_with_holdings(&call.context(&query)?, &name, query.flag("all")?).await?;
     let revision = answer.header.revision;
     one(call, StatusCode::OK, answer.header, |json| {
         json.open();
@@ -250,10 +258,10 @@ fn write_role(json: &mut Writer, role: &RoleInfo) {
 }
 
 fn write_any_role(json: &mut Writer, service: &Service, role: &RoleInfo) {
-    if !service.is_builtin_role(&role.name) {
+    if !service.rbac().is_builtin(&role.name) {
         return write_role(json, role);
     }
-    write_rules(json, &role.name, service.list_role_rules(std::slice::from_ref(&role.name)).collect(), true);
+    write_rules(json, &role.name, service.rbac().list_rules(std::slice::from_ref(&role.name)).collect(), true);
 }
 
 fn write_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool) {
@@ -268,7 +276,7 @@ fn write_rules(json: &mut Writer, role: &str, rules: Vec<Rule>, is_builtin: bool
 pub(crate) async fn roles(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.role_infos(&call.context(&query)?).await?;
+    let answer = call.service.rbac().list(&call.context(&query)?).await?;
     let service = call.service.clone();
     list(call, "roles", &answer, |json, role| write_any_role(json, &service, role))
 }
@@ -277,7 +285,7 @@ pub(crate) async fn role(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let (context, name) = (call.context(&query)?, call.require_name("name", "role")?);
-    let answer = call.service.role_info(&context, &name).await?;
+    let answer = call.service.rbac().describe(&context, &name).await?;
     let service = call.service.clone();
     one(call, StatusCode::OK, answer.header, |json| write_any_role(json, &service, &answer.body))
 }
@@ -288,8 +296,8 @@ pub(crate) async fn add_role(call: &mut Call) -> Outcome {
     let name = fields.text("name")?.ok_or_else(|| missing("name"))?.into_owned();
     let permissions = rules::read("rules", fields.list("rules")?)?;
     fields.finish()?;
-    let answer = call.service.role_put(&context, &name, permissions, false).await?;
-    let reply = one(call, StatusCode::CREATED, answer.header, |json| write_role(json, &answer.body.0))?;
+    let answer = call.service.rbac().put(&context, &name, permissions, false).await?;
+    let reply = one(call, StatusCode::CREATED, answer.header, |json| write_role(json, &answer.body.info))?;
     Ok(located(reply, "roles", &name))
 }
 
@@ -299,8 +307,8 @@ pub(crate) async fn put_role(call: &mut Call) -> Outcome {
     let mut fields = members(&body)?;
     let permissions = rules::read("rules", fields.list("rules")?)?;
     fields.finish()?;
-    let answer = call.service.role_put(&context, &name, permissions, true).await?;
-    let (role, is_new) = answer.body;
+    let answer = call.service.rbac().put(&context, &name, permissions, true).await?;
+    let StoredRole { info: role, is_new } = answer.body;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     one(call, status, answer.header, |json| write_role(json, &role))
 }
@@ -318,14 +326,14 @@ pub(crate) async fn patch_role(call: &mut Call) -> Outcome {
     if edit.grant.is_empty() && edit.revoke.is_empty() && edit.new_name.is_none() {
         return Err(Problem::body("give at least one of `grant`, `revoke` and `name`").text("parameter", "grant"));
     }
-    let answer = call.service.edit_role(&context, &name, &edit).await?;
+    let answer = call.service.rbac().edit(&context, &name, &edit).await?;
     one(call, StatusCode::OK, answer.header, |json| write_role(json, &answer.body))
 }
 
 pub(crate) async fn delete_role(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "role")?;
     let context = bare(call)?;
-    let answer = call.service.role_delete(&context, name).await?;
+    let answer = call.service.rbac().delete(&context, name).await?;
     deleted(call, answer.header)
 }
 
@@ -346,7 +354,7 @@ fn write_token(json: &mut Writer, token: &KeyInfo, secret: Option<&str>) {
 pub(crate) async fn tokens(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.keys(&call.context(&query)?).await?;
+    let answer = call.service.tokens().list_named(&call.context(&query)?).await?;
     list(call, "tokens", &answer, |json, token| write_token(json, token, None))
 }
 
@@ -365,7 +373,7 @@ pub(crate) async fn add_token(call: &mut Call) -> Outcome {
             return Err(Problem::body(problem).text("parameter", "user"));
         }
     };
-    let answer = call.service.key_create(&context, name, holder, ttl).await?;
+    let answer = call.service.tokens().create_named(&context, name, holder, ttl).await?;
     let (token, secret) = answer.body;
     let secret = secret.into_text();
     let reply = one(call, StatusCode::CREATED, answer.header, |json| write_token(json, &token, Some(&secret)))?;
@@ -377,6 +385,6 @@ pub(crate) async fn delete_token(call: &mut Call) -> Outcome {
     let id = u64::from_str_radix(&text, 16).ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let context = bare(call)?;
     let id = id.ok_or_else(|| Problem::new(Code::TokenNotFound, format!("there is no token {text:?}")))?;
-    let answer = call.service.key_delete(&context, id).await?;
+    let answer = call.service.tokens().delete_named(&context, id).await?;
     deleted(call, answer.header)
 }

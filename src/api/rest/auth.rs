@@ -29,7 +29,7 @@ const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.auth_status(&call.context(&query)?).await?;
+    let answer = call.service.auth().read_status(&call.context(&query)?).await?;
     state(call, Some(answer.header), answer.body.enabled)
 }
 
@@ -49,10 +49,10 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     if enabled {
         let certificate = call.parts.extensions.get::<Certificate>();
         let name = certificate.and_then(|certificate| certificate.name(call.state.options.client_naming));
-        let user = name.and_then(|name| call.service.certified(name));
-        call.service.auth_enable_safely(&context, user == Some(ROOT)).await?;
+        let user = name.and_then(|name| call.service.login().parse_certified_name(name));
+        call.service.accounts().enable_auth_safely(&context, user == Some(ROOT)).await?;
     } else {
-        call.service.auth_disable(&context).await?;
+        call.service.accounts().disable_auth(&context).await?;
     }
     state(call, None, enabled)
 }
@@ -63,8 +63,8 @@ pub(crate) async fn ways(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let mut json = Writer::with_capacity(160);
     json.open();
-    json.bool("password", call.service.is_auth_enabled());
-    match call.service.identity_provider().map(|provider| provider.settings()) {
+    json.bool("password", call.service.auth().is_enabled());
+    match call.service.auth().identity_provider().map(|provider| provider.settings()) {
         Some(settings) => {
             json.name("oidc");
             json.open();
@@ -90,8 +90,7 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
         return Err(Problem::parameter("ttl", "`ttl` is between 1s and 30d"));
     }
     let from = client(&call.parts.extensions);
-    let signed = (user, Password::new(password));
-    let answer = call.service.authenticate(&context, from, signed, Some(ttl)).await?;
+    let answer = call.service.login().authenticate(&context, from, user, Password::new(password), Some(ttl)).await?;
     let token = answer.body.into_text();
     let left_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     let mut json = Writer::with_capacity(160);
@@ -124,7 +123,7 @@ pub(crate) async fn logout(call: &mut Call) -> Outcome {
         // A signed token ends by itself.
         Credentials::Token(token) | Credentials::Cookie(token) if jwt::is_signed(token) => (false, None),
         Credentials::Token(token) | Credentials::Cookie(token) => {
-            (true, Some(call.service.end_token(&context, token).await?.header))
+            (true, Some(call.service.tokens().revoke(&context, token).await?.header))
         }
         // These are shown with every request: there is nothing to end.
         Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => (false, None),
@@ -146,7 +145,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
     let name = call.caller.name().map(str::to_owned);
-    let home = call.service.find_home(&call.caller);
+    let home = call.service.namespace_table().find_home(&call.caller);
     let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
     let via = match shown {
         _ if name.is_none() => None,
@@ -160,7 +159,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
             (roles.iter().filter(|role| !role.contains(SEPARATOR)).cloned().collect(), None)
         }
         (_, Some(name)) => {
-            let answer = home.user(&context, name).await?;
+            let answer = home.accounts().list_user_roles(&context, name).await?;
             (answer.body, Some(answer.header))
         }
         (_, None) => (Vec::new(), None),
@@ -174,7 +173,7 @@ pub(crate) async fn whoami(call: &mut Call) -> Outcome {
     if name.is_some() {
         json.text("user_namespace", home.namespace().map_or(DEFAULT_NAME, |name| name));
         json.name("rules");
-        rules::write(&mut json, call.service.list_role_rules(&call.service.list_caller_roles(&call.caller)));
+        rules::write(&mut json, call.service.rbac().list_rules(&call.service.rbac().list_caller_roles(&call.caller)));
     }
     json.close();
     let mut reply = call.json(StatusCode::OK, header, json)?;
@@ -188,7 +187,7 @@ pub(crate) async fn check(call: &mut Call) -> Outcome {
     let (context, body) = accounts::change(call).await?;
     let mut fields = accounts::members(&body)?;
     let user = fields.text("user")?;
-    let answer = call.service.check_demand(&context, user.as_deref(), &read_demand(fields)?).await?;
+    let answer = call.service.auth().check_demand(&context, user.as_deref(), &read_demand(fields)?).await?;
     let mut json = Writer::with_capacity(96);
     json.open();
     json.bool("allowed", answer.body.allowed);
@@ -200,7 +199,7 @@ pub(crate) async fn check(call: &mut Call) -> Outcome {
 pub(crate) async fn who(call: &mut Call) -> Outcome {
     let (context, body) = accounts::change(call).await?;
     let demand = read_demand(accounts::members(&body)?)?;
-    let answer = call.service.list_grants(&context, &demand).await?;
+    let answer = call.service.auth().list_grants(&context, &demand).await?;
     accounts::list(call, "grants", &answer, write_grant)
 }
 

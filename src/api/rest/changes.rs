@@ -68,7 +68,8 @@ pub(crate) async fn log(call: &mut Call) -> Outcome {
             point => Some((call.locate(&context, read, point).await?, 0)),
         },
     };
-    let answer = call.service.changes(&context, read, ChangesOp { range, before, limit, keys_only }).await?;
+    let answer =
+        call.service.past().list_changes(&context, read, ChangesOp { range, before, limit, keys_only }).await?;
     let page = answer.body;
     let mut json = Writer::with_capacity(512 + page.items.iter().map(room).sum::<usize>());
     json.open();
@@ -121,7 +122,7 @@ pub(crate) async fn diff(call: &mut Call) -> Outcome {
     // Named, so that all pages speak of the same.
     let to = if to == 0 { call.service.header().revision } else { to };
     let op = DiffOp { range, from, to, resume, limit, bytes_max: LIST_PAGE_BYTES_MAX };
-    let answer = call.service.diff(&context, read, op).await?;
+    let answer = call.service.past().diff(&context, read, op).await?;
     let page = answer.body;
     let mut json = Writer::with_capacity(512);
     json.open();

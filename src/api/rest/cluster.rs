@@ -35,7 +35,7 @@ fn named(call: &Call) -> Result<String, Problem> {
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.cluster().await;
+    let answer = call.service.membership().describe_cluster().await;
     let ClusterReply { id, members, quorum, tolerates, healthy } = answer.body;
     let mut json = Writer::with_capacity(256 + 384 * members.len());
     json.open();
@@ -60,7 +60,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
 pub(crate) async fn members(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.cluster().await;
+    let answer = call.service.membership().describe_cluster().await;
     let mut json = Writer::with_capacity(64 + 384 * answer.body.members.len());
     json.open();
     json.name("members");
@@ -72,7 +72,7 @@ pub(crate) async fn members(call: &mut Call) -> Outcome {
 pub(crate) async fn member(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.cluster_member(&named(call)?).await?;
+    let answer = call.service.membership().describe(&named(call)?).await?;
     let mut json = Writer::with_capacity(384);
     write(&mut json, &answer.body, &[]);
     call.json(StatusCode::OK, Some(answer.header), json)
@@ -87,7 +87,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let mut scalars = Scalars::new(&query, &body)?;
     let new = new_member(call, &mut scalars, None)?;
     scalars.finish()?;
-    let answer = call.service.add_member(&context, new).await?;
+    let answer = call.service.membership().add(&context, new).await?;
     let join = write_join_command(call, &answer.body, false);
     let location = format!("/v1/cluster/members/{:016x}", answer.body.id);
     let mut json = Writer::with_capacity(512);
@@ -115,7 +115,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     if patch == MemberPatch::default() {
         return Err(Problem::parameter("name", "give at least one of `name`, `peer_url` and `client_url`"));
     }
-    let answer = call.service.patch_member(&context, &name, patch).await?;
+    let answer = call.service.membership().update(&context, &name, patch).await?;
     answered(call, answer)
 }
 
@@ -129,7 +129,7 @@ pub(crate) async fn promote(call: &mut Call) -> Outcome {
     let mut scalars = Scalars::new(&query, &body)?;
     let (wait, max_lag) = (read_wait(&mut scalars)?, read_max_lag(&mut scalars)?);
     scalars.finish()?;
-    let answer = call.service.promote_member(&context, &name, wait, max_lag).await?;
+    let answer = call.service.membership().promote(&context, &name, wait, max_lag).await?;
     answered(call, answer)
 }
 
@@ -137,7 +137,7 @@ pub(crate) async fn remove(call: &mut Call) -> Outcome {
     let query = call.query(&REMOVE)?;
     super::idempotency::refuse(call)?;
     let (context, name) = (call.context(&query)?, named(call)?);
-    let answer = call.service.remove_member(&context, &name, query.flag("force")?).await?;
+    let answer = call.service.membership().remove(&context, &name, query.flag("force")?).await?;
     answered(call, answer)
 }
 
@@ -153,11 +153,11 @@ pub(crate) async fn replace(call: &mut Call) -> Outcome {
     let only_prepares = scalars.flag("prepare")?;
     scalars.finish()?;
     if !only_prepares {
-        let answer = call.service.replace_member(&context, &name, new, wait, max_lag).await?;
+        let answer = call.service.membership().replace(&context, &name, new, wait, max_lag).await?;
         return answered(call, answer);
     }
-    let prepared = call.service.prepare_replacement(&context, &name, new).await?;
-    let answer = call.service.cluster_member(&format!("{:x}", prepared.new)).await?;
+    let prepared = call.service.membership().prepare_replacement(&context, &name, new).await?;
+    let answer = call.service.membership().describe(&format!("{:x}", prepared.new)).await?;
     let mut more = vec![("replaces", format!("{:016x}", prepared.old))];
     more.extend((!prepared.has_joined).then(|| ("join", write_join_command(call, &answer.body, true))));
     let mut json = Writer::with_capacity(768);
@@ -185,12 +185,13 @@ fn write_join_command(call: &Call, member: &ClusterMember, keeps_client_url: boo
     }
     let seeds = call
         .service
-        .members()
+        .membership()
+        .list()
         .into_iter()
         .map(|seed| seed.peer_url)
         .filter(|url| !url.is_empty() && *url != member.peer_url);
     flags.push(("join", seeds.collect::<Vec<_>>().join(",")));
-    flags.extend(call.service.invite(member.id).map(|token| ("join-token", token)));
+    flags.extend(call.service.membership().invite(member.id).map(|token| ("join-token", token)));
     flags
         .iter()
         .fold("tenure serve".to_owned(), |line, (flag, value)| format!("{line} --{flag} {}", quote(value.as_bytes())))
@@ -205,7 +206,7 @@ pub(crate) async fn leader(call: &mut Call) -> Outcome {
     let mut scalars = Scalars::new(&query, &body)?;
     let to = scalars.text("to")?;
     scalars.finish()?;
-    let answer = call.service.move_leader(&context, to.as_deref()).await?;
+    let answer = call.service.membership().transfer_leadership(&context, to.as_deref()).await?;
     let mut json = Writer::with_capacity(48);
     json.open();
     json.text("leader", &answer.body);
@@ -226,7 +227,7 @@ fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>, replaces: Option<&str>
     let (name, peer_url, client_url) = match (scalars.text("name")?, url(scalars, "peer_url")?, replaces) {
         (Some(name), Some(peer_url), _) => (name, peer_url, client_url.unwrap_or_default()),
         (None, None, Some(old)) => {
-            let (_, old) = call.service.find_outgoing(old)?;
+            let (_, old) = call.service.membership().find_outgoing(old)?;
             (old.name, old.peer_url, client_url.unwrap_or(old.client_url))
         }
         (None, ..) => return Err(missing("name")),

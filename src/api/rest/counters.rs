@@ -23,7 +23,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
     let range = RangeOp::newest(KeyRange::key(key.clone()));
-    let answer = call.service.range(&context, read_options(&query)?, range).await?;
+    let answer = call.service.kv().range(&context, read_options(&query)?, range).await?;
     let kv = answer.body.kvs.first();
     let value = match kv.map(|kv| (kv, parse(kv))) {
         None => 0,
@@ -58,7 +58,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let ttl_ms = scalars.duration("ttl")?.map(|ttl| ttl_ms("ttl", ttl)).transpose()?;
     let lease = match ttl_ms {
         None => LeaseChoice::Keep,
-        Some(ttl_ms) => LeaseChoice::Implicit { id: call.service.new_lease_id(), ttl_ms },
+        Some(ttl_ms) => LeaseChoice::Implicit { id: call.service.lease().new_id(), ttl_ms },
     };
     let (min, max) = (scalars.int("min")?, scalars.int("max")?);
     let op = Op::Add {
@@ -75,7 +75,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
         return Err(Problem::parameter("min", "`min` is greater than `max`"));
     }
     let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
-    let answer = call.service.operation(&context, op, idempotency).await?;
+    let answer = call.service.kv().run_op(&context, op, idempotency).await?;
     let mut json = Writer::with_capacity(96 + key.len());
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {

@@ -43,7 +43,7 @@ async fn read_page(
 ) -> Result<Answer<Option<HistoryPage>>, Failure> {
     let limit = request.limit;
     let mut step = HistoryOp { limit: limit.min(STEP), ..request };
-    let mut answer = service.history(context, read, step.clone()).await?;
+    let mut answer = service.kv().list_versions(context, read, step.clone()).await?;
     let Some(page) = &mut answer.body else { return Ok(answer) };
     end_where_full(page);
     // What was before a revision stays as it is, so the rest needs no other look at the newest state.
@@ -54,7 +54,7 @@ async fn read_page(
             break;
         }
         step = HistoryOp { limit: left.min(STEP), before: Some(revision_of(last)), ..step };
-        let further = service.history(context, read, step.clone()).await?.body.unwrap_or_default();
+        let further = service.kv().list_versions(context, read, step.clone()).await?.body.unwrap_or_default();
         page.more = further.more;
         page.items.extend(further.items);
         end_where_full(page);

@@ -44,7 +44,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let every = scalars.duration("every")?;
     scalars.finish()?;
     call.admission = None;
-    let answer = call.service.lease_keep_alive(&context, id).await?;
+    let answer = call.service.lease().keep_alive(&context, id).await?;
     let ttl = Duration::from_millis(answer.body);
     let every = match every {
         None => ttl / 3,
@@ -120,7 +120,7 @@ impl Held {
             self.sleep_until(self.renew_at).await;
             let id = self.guard.id;
             let now = self.clock.monotonic();
-            match self.guard.service.lease_keep_alive(&self.context, id).await {
+            match self.guard.service.lease().keep_alive(&self.context, id).await {
                 Ok(answer) => {
                     self.renew_at = now + self.every;
                     return renewed(id, answer.body);
@@ -180,7 +180,7 @@ impl Drop for Guard {
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());
         self.tasks.spawn("revoke of a held lease", async move {
-            match service.lease_revoke(&context, id, None).await {
+            match service.lease().revoke(&context, id, None).await {
                 Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
                 Err(failure) => tracing::debug!(%failure, "a held lease was not revoked, it will run out"),
             }

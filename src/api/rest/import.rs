@@ -157,8 +157,8 @@ impl Import {
             entry(line, &self.prefix).map_err(|problem| problem.count("line", number))?;
         let service = &call.service;
         put.lease = match (lease, ttl_ms) {
-            (Some(lease), _) if service.lease_is_shared(lease) => LeaseChoice::Attach(lease),
-            (_, Some(ttl_ms)) => LeaseChoice::Implicit { id: service.new_lease_id(), ttl_ms },
+            (Some(lease), _) if service.lease().is_shared(lease) => LeaseChoice::Attach(lease),
+            (_, Some(ttl_ms)) => LeaseChoice::Implicit { id: service.lease().new_id(), ttl_ms },
             // Without its lease an entry that was to vanish would stay for ever.
             (Some(lease), None) => {
                 return Err(Problem::from(Failure::from(Rejection::LeaseNotFound(lease))).count("line", number));
@@ -189,7 +189,7 @@ impl Import {
         let (lines, puts): (Vec<u64>, Vec<PutOp>) = batch.puts.into_iter().unzip();
         let keys: Vec<Bytes> = puts.iter().map(|put| put.key.clone()).collect();
         let began = call.state.clock.monotonic();
-        let answer = call.service.txn(&self.context, transaction(self.on_conflict, puts), None).await?;
+        let answer = call.service.kv().txn(&self.context, transaction(self.on_conflict, puts), None).await?;
         reader.excuse(call.state.clock.monotonic().saturating_sub(began));
         let Reply::Txn(reply) = answer.body else { return Err(foreign("another command's reply")) };
         self.done.header = Some(answer.header);

@@ -62,7 +62,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let answer = match wait {
         None => {
             let range = RangeOp { revision, ..RangeOp::newest(KeyRange::key(key.clone())) };
-            call.service.range(&context, read, range).await?
+            call.service.kv().range(&context, read, range).await?
         }
         Some(_) if revision != 0 => {
             return Err(Problem::parameter("wait", "`wait` watches the newest state: leave `revision` out"));
@@ -86,7 +86,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         return Err(Problem::new(Code::PreconditionFailed, detail).header(header));
     }
     let unchanged = none_match.is_some_and(|tags| tags.hold(&kv));
-    let ttl_ms = call.service.lease_ttl_ms(kv.lease);
+    let ttl_ms = call.service.lease().ttl_ms(kv.lease);
     let mut answered = match (unchanged, format) {
         (true, _) => not_modified(header),
         (false, Format::Raw) => raw(call, header, &mut kv)?,
@@ -132,7 +132,7 @@ async fn wait_for_change(
         Some(_) => return Err(Problem::parameter("if-none-match", "with `wait`, give the one ETag that is known")),
     };
     context.timeout += wait;
-    let waited = call.service.wait_key(&context, read, WaitOp { key, known, wait });
+    let waited = call.service.kv().wait_for_change(&context, read, WaitOp { key, known, wait });
     match call.service.stopping().run_until_cancelled(waited).await {
         Some(answer) => Ok(answer?),
         None => Err(Failure::not_proposed(Why::ShuttingDown).into()),
@@ -248,7 +248,7 @@ impl Write {
             false => vec![Op::Range(RangeOp::newest(KeyRange::key(self.key.clone())))],
         };
         let txn = Txn { compares, success: vec![op], failure };
-        let answer = call.service.txn(&self.context, txn, idempotency).await?;
+        let answer = call.service.kv().txn(&self.context, txn, idempotency).await?;
         let Answer { header, body, replayed } = answer;
         let mut answered = match body {
             Reply::Txn(TxnReply { succeeded: true, revision, results, .. }) => {

@@ -75,7 +75,7 @@ pub(crate) async fn grant(call: &mut Call) -> Outcome {
     scalars.skip("metadata");
     scalars.finish()?;
     let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
-    let answer = call.service.lease_grant(&context, grant, idempotency).await?;
+    let answer = call.service.lease().grant(&context, grant, idempotency).await?;
     let mut json = Writer::with_capacity(160);
     write(&mut json, &answer.body);
     let location = format!("/v1/leases/{:016x}", answer.body.id);
@@ -104,7 +104,7 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
         from,
         limit: usize::try_from(limit).unwrap_or(usize::MAX),
     };
-    let answer = call.service.leases(&context, read_options(&query)?, list).await?;
+    let answer = call.service.lease().list(&context, read_options(&query)?, list).await?;
     let mut json = Writer::with_capacity(64 + answer.body.items.len() * 128);
     json.open();
     json.name("items");
@@ -129,7 +129,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let context = call.context(&query)?;
     let most = usize::try_from(LIST_PAGE_MAX).unwrap_or(usize::MAX);
     let keys = query.flag("keys")?.then_some(most);
-    let answer = call.service.lease_info(&context, read_options(&query)?, id, keys).await?;
+    let answer = call.service.lease().describe(&context, read_options(&query)?, id, keys).await?;
     let mut json = Writer::with_capacity(160);
     write(&mut json, &answer.body);
     call.json(StatusCode::OK, Some(answer.header), json)
@@ -139,7 +139,7 @@ pub(crate) async fn keep_alive(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     let id = id_in_path(call)?;
     let context = call.context(&query)?;
-    let answer = call.service.lease_keep_alive(&context, id).await?;
+    let answer = call.service.lease().keep_alive(&context, id).await?;
     let mut json = Writer::with_capacity(64);
     json.open();
     json.text("id", &format!("{id:016x}"));
@@ -153,7 +153,7 @@ pub(crate) async fn revoke(call: &mut Call) -> Outcome {
     let id = id_in_path(call)?;
     let context = call.context(&query)?;
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
-    let answer = call.service.lease_revoke(&context, id, idempotency).await?;
+    let answer = call.service.lease().revoke(&context, id, idempotency).await?;
     let mut json = Writer::with_capacity(48);
     dto::deleted(&mut json, answer.body, answer.header.revision, None);
     idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)

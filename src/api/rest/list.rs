@@ -190,7 +190,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if ndjson {
         return stream(call, context, read, listing).await;
     }
-    let answer = call.service.list(&context, read, listing.op.clone()).await?;
+    let answer = call.service.kv().list(&context, read, listing.op.clone()).await?;
     let page = answer.body;
     let next = listing.next_cursor(&page);
     let mut json = Writer::with_capacity(1024 + dto::room(&page.items));
@@ -207,7 +207,7 @@ fn write(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, se
         json.name("items");
         json.open_list();
         for kv in &page.items {
-            dto::entry_with_ttl(json, kv, Values::unless(op.keys_only), service.lease_ttl_ms(kv.lease));
+            dto::entry_with_ttl(json, kv, Values::unless(op.keys_only), service.lease().ttl_ms(kv.lease));
         }
         json.close_list();
         if op.delimiter.is_some() {
@@ -257,6 +257,7 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
     // `modified_after` or a cursor skips keys.
     let answer = call
         .service
+        .kv()
         .list(&context, read, ListOp { count: op.modified_after.is_none() && op.resume.is_none(), ..op.clone() })
         .await?;
     let count = answer.body.count.map(|count| count.min(listing.limit.unwrap_or(u64::MAX)));
@@ -287,7 +288,7 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
 fn lines(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
     let mut json = Writer::with_capacity(dto::room(&page.items));
     for kv in &page.items {
-        dto::entry_with_ttl(&mut json, kv, Values::unless(keys_only), service.lease_ttl_ms(kv.lease));
+        dto::entry_with_ttl(&mut json, kv, Values::unless(keys_only), service.lease().ttl_ms(kv.lease));
         json.newline();
     }
     json.into_bytes().into()
@@ -325,7 +326,7 @@ impl Pages {
         }
         self.op.resume = Some(resume);
         self.op.limit = STREAM_PAGE.min(self.left.unwrap_or(u64::MAX));
-        let page = self.service.list(&self.context, self.read, self.op.clone());
+        let page = self.service.kv().list(&self.context, self.read, self.op.clone());
         let stopping = self.service.stopping();
         let page = match stopping.run_until_cancelled(page).await {
             Some(page) => page.map(|answer| answer.body),
@@ -362,7 +363,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     }
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
     let op = Op::Delete { range, prev_kv };
-    let answer = call.service.operation(&context, op, idempotency).await?;
+    let answer = call.service.kv().run_op(&context, op, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
@@ -397,10 +398,10 @@ async fn dry_run(call: &mut Call, context: &Context, range: KeyRange, prev_kv: b
     let delete = Txn { success: vec![Op::Delete { range: range.clone(), prev_kv }], ..Txn::default() };
     let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(Command::Txn(delete)) };
     call.service.confirm(context).await?;
-    call.service.authorize(&context.caller, &command)?;
+    call.service.auth().authorize(&context.caller, &command)?;
     let context = &Context { caller: Caller::System, ..context.clone() };
     let op = ListOp { keys_only: true, count: true, ..ListOp::newest(range, DRY_RUN_KEYS_MAX as u64) };
-    let answer = call.service.list(context, ReadOptions::default(), op).await?;
+    let answer = call.service.kv().list(context, ReadOptions::default(), op).await?;
     let page = answer.body;
     let key = |kv: KeyValue| TriedKey { key: kv.key, change: KeyChange::Deleted };
     let deleted = page.count.unwrap_or(0);

@@ -50,7 +50,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
             return Err(Problem::parameter("revision", "give exactly one of `revision`, `keep_revisions` or `keep`"));
         }
     };
-    let answer = call.service.compact(&context, target).await?;
+    let answer = call.service.past().compact(&context, target).await?;
     let mut json = Writer::with_capacity(48);
     json.open();
     json.int("compacted_revision", answer.body);
@@ -61,7 +61,7 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
 pub(crate) async fn status(call: &mut Call) -> Outcome {
     call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
-    let status = call.service.status();
+    let status = call.service.health().status();
     // What was seen before a disk came to stand still says nothing of now.
     let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
     let mut json = Writer::with_capacity(1024);
@@ -134,7 +134,7 @@ pub(crate) async fn hash(call: &mut Call) -> Outcome {
     let query = call.query(&HASH)?;
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
-    let answer = call.service.hash(&context, query.revision("revision")?).await?;
+    let answer = call.service.kv().hash_state(&context, query.revision("revision")?).await?;
     // It is of this member by its nature; how old that is belongs to stale reads.
     let header = Header { staleness_ms: None, ..answer.header };
     let mut json = Writer::with_capacity(160);
@@ -210,11 +210,11 @@ pub(crate) async fn restore(call: &mut Call) -> Outcome {
     }
     reader.admit(call)?;
     let service = call.service.clone();
-    let mut upload = service.begin_restore().await?;
+    let mut upload = service.backup().begin_upload().await?;
     while let Some(chunk) = reader.next(call).await? {
         upload = upload.write(chunk).await?;
     }
-    let answer = service.restore_with(&context, upload, options).await.map_err(explain_restore_failure)?;
+    let answer = service.backup().restore_with(&context, upload, options).await.map_err(explain_restore_failure)?;
     let restored = answer.body;
     let mut json = Writer::with_capacity(160);
     json.open();
@@ -244,7 +244,7 @@ fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) 
 pub(crate) async fn snapshot(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     let context = call.context(&query)?;
-    let answer = call.service.snapshot(&context).await?;
+    let answer = call.service.backup().take_snapshot(&context).await?;
     let mut header = answer.header;
     header.revision = answer.body.revision;
     let of = call.service.namespace().map_or("tenure", |name| name);

@@ -107,7 +107,7 @@ fn write(json: &mut Writer, NamespaceInfo { name, limits, hosts, usage, is_stopp
 pub(crate) async fn get_all(call: &mut Call) -> Outcome {
     let query = call.query(&READS)?;
     call.accepts(&["application/json"])?;
-    let answer = call.service.namespaces(&call.context(&query)?, read_options(&query)?).await?;
+    let answer = call.service.namespace_table().list(&call.context(&query)?, read_options(&query)?).await?;
     list(call, "namespaces", &answer, write)
 }
 
@@ -115,7 +115,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let query = call.query(&READS)?;
     call.accepts(&["application/json"])?;
     let name = call.require_name("name", "namespace")?;
-    let answer = call.service.namespace_info(&call.context(&query)?, read_options(&query)?, &name).await?;
+    let answer = call.service.namespace_table().describe(&call.context(&query)?, read_options(&query)?, &name).await?;
     one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
 }
 
@@ -125,7 +125,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let name = fields.text("name")?.ok_or_else(|| missing("name"))?.into_owned();
     let wanted = Wanted::read(&mut fields)?;
     fields.finish()?;
-    let answer = call.service.namespace_create(&context, &name, |now| wanted.apply_to(now)).await?;
+    let answer = call.service.namespace_table().create(&context, &name, |now| wanted.apply_to(now)).await?;
     let reply = one(call, StatusCode::CREATED, answer.header, |json| write(json, &answer.body))?;
     Ok(located(reply, "namespaces", &name))
 }
@@ -136,7 +136,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let mut fields = members(&body)?;
     let wanted = Wanted::read(&mut fields)?;
     fields.finish()?;
-    let answer = call.service.namespace_set(&context, &name, |now| wanted.apply_to(now)).await?;
+    let answer = call.service.namespace_table().update(&context, &name, |now| wanted.apply_to(now)).await?;
     one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
 }
 
@@ -146,12 +146,12 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     super::idempotency::refuse(call)?;
     let context = call.context(&query)?;
     if query.text("confirm")? != Some(&*name) {
-        let info = call.service.namespace_info(&context, read_options(&query)?, &name).await?.body;
+        let info = call.service.namespace_table().describe(&context, read_options(&query)?, &name).await?.body;
         let detail = format!("this deletes the namespace {name} with its {} keys, for good", info.usage.keys);
         let hint = format!("add confirm={name} to the query if that is what you want");
         return Err(Problem::new(Code::PreconditionFailed, detail).hint(hint));
     }
-    let answer = call.service.namespace_delete(&context, &name).await?;
+    let answer = call.service.namespace_table().delete(&context, &name).await?;
     deleted(call, answer.header)
 }
 

@@ -26,7 +26,8 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let mut fields = members(&body)?;
     let (device_code, is_for_browser) = (fields.text("device_code")?, fields.bool("cookie")?.unwrap_or(false));
     fields.finish()?;
-    let Some(provider) = call.service.identity_provider().filter(|_| call.service.is_auth_enabled()).cloned() else {
+    let Some(provider) = call.service.auth().identity_provider().filter(|_| call.service.auth().is_enabled()).cloned()
+    else {
         let problem = Problem::new(Code::AuthOff, "signing in with an identity provider is not set up");
         return Err(problem.hint("turn authentication on, and start the members with `oidc-issuer`"));
     };
@@ -62,13 +63,13 @@ fn answer_unfinished(call: &mut Call, state: &str, challenge: Option<Challenge>)
 }
 
 async fn answer_token(call: &mut Call, token: &str, is_for_browser: bool) -> Outcome {
-    let (bearer, _) = call.service.enter(None, Shown::Token(token), None).await?;
+    let (bearer, _) = call.service.login().enter(None, Shown::Token(token), None).await?;
     if let Some(trail) = &call.trail {
         trail.came(Came::Token, None);
-        call.service.audit_caller(trail, &bearer.caller, Shown::Token(token));
+        call.service.login().audit_caller(trail, &bearer.caller, Shown::Token(token));
         call.service.namespace().into_iter().for_each(|namespace| trail.within(namespace));
     }
-    call.service.authorize(&bearer.caller, &Need::Grant)?;
+    call.service.auth().authorize(&bearer.caller, &Need::Grant)?;
     let ends_ms = bearer.ends_ms.ok_or(Failure::from(AuthRefusal::InvalidToken))?;
     let mut json = Writer::with_capacity(token.len() + 64);
     json.open();

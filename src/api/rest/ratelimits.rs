@@ -76,7 +76,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let Policy { limit, rate } = policy(query.int("limit")?, query.duration("per")?, query.int("burst")?)?;
     let context = call.context(&query)?;
-    let answer = call.service.rate_take(&context, &key, (rate, 0), None).await?;
+    let answer = call.service.rate_limit().take(&context, &key, rate, 0, None).await?;
     call.json(StatusCode::OK, Some(answer.header), write(limit, &answer.body))
 }
 
@@ -99,7 +99,7 @@ pub(crate) async fn take(call: &mut Call) -> Outcome {
         return Err(Problem::new(Code::CostOverBurst, detail).text("parameter", "cost"));
     }
     let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
-    let answer = call.service.rate_take(&context, &key, (rate, cost), idempotency).await?;
+    let answer = call.service.rate_limit().take(&context, &key, rate, cost, idempotency).await?;
     if strict && !answer.body.allowed {
         let mut refusal = Writer::default();
         members(&mut refusal, limit, &answer.body);
@@ -116,7 +116,7 @@ pub(crate) async fn reset(call: &mut Call) -> Outcome {
     let key = call.key(&query)?;
     let context = call.context(&query)?;
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
-    let answer = call.service.rate_reset(&context, &key, idempotency).await?;
+    let answer = call.service.rate_limit().reset(&context, &key, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {

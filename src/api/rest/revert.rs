@@ -40,14 +40,14 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     // What would change is told here, in full.
     call.dry_run = None;
     context.dry_run = dry_run.then(Arc::default);
-    let planned = call.service.plan_revert(&context, RevertOp { range, to, seen, leased }).await?;
+    let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, leased }).await?;
     let plan = planned.body;
     let (seen, left) = (plan.seen, plan.left);
     let mut json = Writer::with_capacity(256);
     json.open();
     if let Some(dry_run) = context.dry_run.clone() {
         // It may be refused.
-        call.service.revert(&context, plan.clone(), None).await?;
+        call.service.past().revert(&context, plan.clone(), None).await?;
         let tried = dry_run.take().unwrap_or_default();
         json.bool("dry_run", true);
         json.int("unchanged_since", seen);
@@ -58,7 +58,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         json.close();
         return call.json(StatusCode::OK, Some(planned.header), json);
     }
-    let answer = call.service.revert(&context, plan, idempotency).await?;
+    let answer = call.service.past().revert(&context, plan, idempotency).await?;
     json.int("revision", answer.body.revision);
     call.write_revision(&mut json, "to", to);
     write_counts(&mut json, answer.body.written, answer.body.deleted, left);

@@ -22,7 +22,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if !(LASTS_MIN..=LASTS_MAX).contains(&lasts) {
         return Err(Problem::parameter("for", "`for` is between 10ms and 60s"));
     }
-    let Top { took, seen, watches, prefixes } = call.service.top(lasts, query.flag("sizes")?).await?;
+    let Top { took, seen, watches, prefixes } = call.service.activity().observe(lasts, query.flag("sizes")?).await?;
     let mut json = Writer::with_capacity(16 << 10);
     json.open();
     json.text("member", &call.service.header().member_name);

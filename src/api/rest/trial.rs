@@ -34,7 +34,8 @@ pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
     json.name("keys");
     json.open_list();
     // Deleting a range or a lease takes no right to read, and does not reveal which keys there were.
-    let can_read = |tried: &TriedKey| call.service.authorize(&call.caller, &KeyRange::key(tried.key.clone())).is_ok();
+    let can_read =
+        |tried: &TriedKey| call.service.auth().authorize(&call.caller, &KeyRange::key(tried.key.clone())).is_ok();
     let shown: Vec<&TriedKey> =
         tried.keys.iter().filter(|tried| tried.change != KeyChange::Deleted || can_read(tried)).collect();
     for TriedKey { key, change } in &shown {
@@ -52,7 +53,7 @@ pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
     let keys = shown.iter().map(|tried| tried.key.clone()).collect();
     json.name("watched");
     json.open_list();
-    for Watched { range, watchers } in call.service.watched(keys).await {
+    for Watched { range, watchers } in call.service.watches().find_watchers(keys).await {
         json.open();
         write_range(json, &range);
         json.count("watchers", watchers);

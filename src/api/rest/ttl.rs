@@ -72,7 +72,7 @@ pub(crate) fn choice_by_query(call: &Call, query: &Query) -> Result<LeaseChoice,
         lease: query.text("lease")?.map(|text| lease_id("lease", text)).transpose()?,
         keep: query.maybe_flag("keep_ttl")?,
     };
-    said.choice(&|| call.service.new_lease_id(), LeaseChoice::Detach)
+    said.choice(&|| call.service.lease().new_id(), LeaseChoice::Detach)
 }
 
 pub(crate) fn choice_by_fields(
@@ -95,7 +95,7 @@ pub(crate) fn expires_at(state: &State, left_ms: u64) -> String {
 
 /// When a key written just now will go, if that is known here.
 pub(crate) fn key_expires_at(call: &Call, lease: LeaseId) -> Option<String> {
-    call.service.lease_left_ms(lease).map(|left_ms| expires_at(&call.state, left_ms))
+    call.service.lease().remaining_ms(lease).map(|left_ms| expires_at(&call.state, left_ms))
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
@@ -103,7 +103,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let key = call.key(&query)?;
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
-    let answer = call.service.ttl(&context, read_options(&query)?, key.clone()).await?;
+    let answer = call.service.lease().get_key_ttl(&context, read_options(&query)?, key.clone()).await?;
     answered(call, &key, answer)
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     let ttl = ttl.ok_or_else(|| Problem::parameter("ttl", "`ttl` is missing").hint("for example ?ttl=30s"))?;
     let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
     let ttl_ms = ttl_ms("ttl", ttl)?;
-    let answer = call.service.ttl_set(&context, key.clone(), ttl_ms, idempotency).await?;
+    let answer = call.service.lease().set_key_ttl(&context, key.clone(), ttl_ms, idempotency).await?;
     answered(call, &key, answer)
 }
 
@@ -128,7 +128,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let key = call.key(&query)?;
     let context = call.context(&query)?;
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
-    let answer = call.service.ttl_clear(&context, key.clone(), idempotency).await?;
+    let answer = call.service.lease().clear_key_ttl(&context, key.clone(), idempotency).await?;
     answered(call, &key, answer)
 }
 

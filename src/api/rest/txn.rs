@@ -30,9 +30,9 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let strict = query.flag("strict")?;
     let context = call.context(&query)?;
     let body = receive::whole(call).await?;
-    let request = decode(&body, &|| call.service.new_lease_id())?;
+    let request = decode(&body, &|| call.service.lease().new_id())?;
     let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
-    let answer = call.service.txn(&context, request.txn, idempotency).await?;
+    let answer = call.service.kv().txn(&context, request.txn, idempotency).await?;
     let (reply, outcome_only) = match answer.body {
         Reply::Txn(reply) => (reply, false),
         Reply::Outcome { succeeded, revision } => {
@@ -45,7 +45,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let refused = strict && !reply.succeeded;
     members.bool("succeeded", reply.succeeded);
     let times =
-        Times { ttl_ms: &|lease| call.service.lease_ttl_ms(lease), expires_at: &|lease| key_expires_at(call, lease) };
+        Times { ttl_ms: &|lease| call.service.lease().ttl_ms(lease), expires_at: &|lease| key_expires_at(call, lease) };
     encode(&mut members, &reply, shapes, Extent { revision: !refused, outcome_only, times })?;
     if refused {
         let failed: Vec<String> = reply.failed_if.iter().map(u32::to_string).collect();

@@ -55,7 +55,7 @@ impl Call {
             None => Ok(0),
             Some(Point::Revision(revision)) => Ok(revision),
             // Few requests name a time: the others have no room for it.
-            Some(time) => Ok(Box::pin(self.service.locate(context, read, time)).await?),
+            Some(time) => Ok(Box::pin(self.service.past().find_revision(context, read, time)).await?),
         }
     }
 
@@ -64,7 +64,7 @@ impl Call {
         json.name(name);
         json.open();
         json.int("revision", revision);
-        if let Some(at_ms) = self.service.made_at(revision) {
+        if let Some(at_ms) = self.service.past().find_time(revision) {
             json.text("at", &moment(at_ms));
         }
         json.close();

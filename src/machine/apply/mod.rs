@@ -17,22 +17,22 @@ mod validate;
 mod work;
 mod write;
 
-pub(in crate::machine) use validate::of_one_namespace;
 pub use validate::validate;
 
 use crate::machine::read::Source;
 use crate::machine::read::authority::{Authorized, Tables};
+use crate::machine::state::cluster::Scope;
 use crate::machine::state::idempotency::Found;
 use crate::machine::state::numbers::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::{Limits, Refused, Root};
 use crate::machine::stop::Stop;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::{
-    Batch, Caller, Command, Fault, Idempotency, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection,
-    Reply, Revision, RevisionEvents,
+    Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection, Reply, Revision,
+    RevisionEvents,
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use validate::of_one_namespace;
 use work::Work;
 
 /// What became of a batch.
@@ -65,7 +65,7 @@ impl Machine {
         let mut events = Vec::new();
         let mut outcomes = Vec::with_capacity(batch.proposals.len());
         for proposal in &batch.proposals {
-            outcomes.push(self.apply_proposal(proposal, &mut events)?);
+            outcomes.push(self.apply_proposal(None, proposal, &mut events)?);
         }
         let leases = self.end(at)?;
         Ok(Applied { outcomes, events, leases, revision: self.root.numbers.revision })
@@ -90,23 +90,20 @@ impl Machine {
 
     pub(super) fn apply_proposal(
         &mut self,
-        proposal: &Proposal,
+        scope: Option<&Scope>,
+        Proposal { caller, idempotency, command }: &Proposal,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Outcome, Fault> {
-        let Proposal { caller, idempotency, command } = proposal;
-        let tables = Tables::new(&self.root, None);
-        let (author, command) = (tables.author(caller), tables.authorize(caller, command));
-        self.apply_command((caller, author), idempotency.as_ref(), command, events)
-    }
-
-    /// Of what the tables have decided that it may be done, or may not.
-    pub(super) fn apply_command(
-        &mut self,
-        (caller, author): (&Caller, Option<Arc<str>>),
-        idempotency: Option<&Idempotency>,
-        command: Result<Authorized<&Command>, Rejection>,
-        events: &mut Vec<RevisionEvents>,
-    ) -> Result<Outcome, Fault> {
+        let tables = Tables::new(&self.root, scope);
+        let author = tables.author(caller);
+        let command = match (scope, command) {
+            (None, _) => tables.authorize(caller, command),
+            (Some(_), command) => {
+                let command = if let Command::In { command, .. } = command { command } else { command };
+                tables.authorize(caller, command).and_then(|allowed| of_one_namespace(command).map(|()| allowed))
+            }
+        };
+        self.is_guarded = scope.is_some_and(|scope| scope.cluster.auth.enabled());
         let now_ms = self.root.numbers.now_ms;
         self.root.idempotency.expire(now_ms, &mut self.root.sum);
         let fresh = |result| Outcome { result, replayed: false };
@@ -136,8 +133,7 @@ impl Machine {
         }
         if let Some(asked) = idempotency {
             let root = &mut self.root;
-            let when = (root.numbers.revision, now_ms);
-            root.idempotency.record(caller, asked, &result, when, &mut root.sum)?;
+            root.idempotency.record(caller, asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
         }
         Ok(fresh(result))
     }

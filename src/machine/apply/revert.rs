@@ -12,7 +12,7 @@ impl Machine {
     pub(super) fn revert(&mut self, revert: &Revert, events: &mut Vec<RevisionEvents>) -> Result<Reply, Stop> {
         let mut work = Work::begin(self);
         match work.revert(revert) {
-            Ok((written, deleted)) => {
+            Ok(Counts { written, deleted }) => {
                 events.extend(work.commit());
                 Ok(Reply::Reverted { written, deleted, revision: self.root.numbers.revision })
             }
@@ -24,9 +24,13 @@ impl Machine {
     }
 }
 
+struct Counts {
+    written: u64,
+    deleted: u64,
+}
+
 impl Work<'_> {
-    /// How many keys were written, and how many deleted.
-    fn revert(&mut self, revert: &Revert) -> Result<(u64, u64), Stop> {
+    fn revert(&mut self, revert: &Revert) -> Result<Counts, Stop> {
         // Deletes since then could be forgotten otherwise.
         self.source().readable(revert.seen)?;
         if let Some(key) = self.changed_meanwhile(revert)? {
@@ -49,7 +53,7 @@ impl Work<'_> {
             }
         }
         self.within_limits()?;
-        Ok((written, deleted))
+        Ok(Counts { written, deleted })
     }
 
     /// A key of the range that is not as it was when the changes were found out.

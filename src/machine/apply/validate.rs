@@ -64,7 +64,7 @@ pub fn validate(command: &Command) -> Result<(), Rejection> {
 }
 
 /// What concerns the cluster as a whole is no namespace's.
-pub(in crate::machine) fn of_one_namespace(command: &Command) -> Result<(), Rejection> {
+pub(super) fn of_one_namespace(command: &Command) -> Result<(), Rejection> {
     let asked = if let Command::Fenced { command, .. } = command { command } else { command };
     match asked {
         Command::In { .. }

@@ -79,7 +79,7 @@ pub(super) struct PortableLease {
 }
 
 impl PortableLease {
-    fn of((id, lease): (LeaseId, Lease)) -> Self {
+    fn new(id: LeaseId, lease: Lease) -> Self {
         let Lease { ttl_ms, remaining_ms, generation, label, implicit } = lease;
         Self { id, ttl_ms, remaining_ms, generation, label: label.as_deref().cloned(), implicit }
     }
@@ -176,7 +176,7 @@ impl Image {
             lease_starts: root.lease_starts,
         };
         emit(&block(HEADER, &header)?)?;
-        let leases = root.leases.iter().map(PortableLease::of);
+        let leases = root.leases.iter().map(|(id, lease)| PortableLease::new(id, lease));
         let attachments = root.attached.iter().map(|(id, key)| (id, key.clone()));
         // The end's hash speaks for them.
         if let Some(steps) = root.idempotency.steps() {

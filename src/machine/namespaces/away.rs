@@ -1,77 +1,79 @@
-//! A command of one namespace that takes long, applied apart while the log goes on for the others.
+//! Applies a long command on another thread, while the log goes on for the other namespaces.
 //!
-//! Invariants: one namespace at most is away, and nothing that concerns it, or all of them, is applied meanwhile; so
-//! what comes of it is what would have come of it in its place in the log, and not every member need do it so.
+//! Invariants: at most one namespace is away, and nothing that concerns it, or all namespaces, is applied meanwhile. The
+//! result is therefore the same as if the command were applied in its place, and members need not agree on what is long.
 
-use super::{Elsewhere, Machines, Readers};
+use super::entry::changes_cluster;
+use super::{Changes, Machines, Readers};
 use crate::machine::apply::Outcome;
-use crate::machine::state::root::Root;
 use crate::machine::writer::Machine;
 use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// A command that concerns so many keys takes some ten milliseconds, and others should not wait for it.
+/// A command on this many keys takes about ten milliseconds, which others should not wait for.
 const LONG_KEYS: u64 = 8192;
 
-/// A namespace's machine, and the log entry that is its alone.
+/// One namespace's store, and a log entry that concerns only that store.
 #[derive(Debug)]
 pub struct Away {
     namespace: NamespaceId,
-    machine: Machine,
-    /// The default namespace's state as it was, whose people may be in all of them.
-    cluster: Root,
+    /// Holds only that store, and the cluster's state from before the entry.
+    alone: Machines,
     at: LogPosition,
     batch: Batch,
 }
 
-/// What became of it.
+/// The store after its entry was applied.
 #[derive(Debug)]
 pub struct Back {
     machine: Machine,
     pub outcomes: Vec<Outcome>,
-    pub told: Elsewhere,
+    /// What the entry changed.
+    pub told: Changes,
 }
 
 impl Readers {
-    /// Whether others should not wait for this command. Never one of the default namespace, which has what is the
-    /// cluster's.
+    /// Whether this command would hold up other namespaces.
     #[must_use]
     pub fn is_long(&self, command: &Command) -> bool {
-        let Command::In { namespace, command } = command else { return false };
-        !command.is_brief() && self.of(*namespace).is_some_and(|reader| reader.view().root.extent(command) >= LONG_KEYS)
+        let is_large = |id| self.of(id).is_some_and(|reader| reader.view().root.extent(command) >= LONG_KEYS);
+        !command.is_brief() && self.are_several() && is_large(command.namespace())
     }
 }
 
-/// Whether this entry is to wait until that namespace is back.
+/// Whether this entry must wait until the namespace `away` is back.
 #[must_use]
 pub fn concerns(batch: &Batch, away: NamespaceId) -> bool {
     batch.proposals.iter().any(|proposal| match &proposal.command {
-        Command::In { namespace, .. } => *namespace == away,
         Command::Namespace(_) | Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
-        _ => false,
+        command => command.namespace() == away,
     })
 }
 
 impl Machines {
-    /// Takes out the namespace that this entry concerns, if that is one alone. For the others the entry is applied then.
+    /// Takes out the store that this entry concerns, if it concerns only one. The entry then counts as applied for all
+    /// other namespaces.
     ///
     /// # Errors
-    /// As `apply`.
-    pub fn send_away(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<Away>, Fault> {
+    /// As `apply_entry`.
+    pub fn detach(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<Away>, Fault> {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.command.namespace();
-        if self.others.get(&namespace).is_none_or(|space| space.machine.root.is_stopped) {
+        if changes_cluster(&proposal.command) || self.get(namespace).is_none_or(|machine| machine.root.is_stopped) {
             return Ok(None);
         }
-        let Some(machine) = self.take(namespace) else { return Ok(None) };
-        let cluster = self.root.root.clone();
-        self.root.begin(at, batch);
-        self.root.end(at)?;
-        Ok(Some(Away { namespace, machine, cluster, at, batch: batch.clone() }))
+        let (cluster, readers) = (Arc::clone(&self.cluster), self.readers());
+        let mut alone = Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), readers };
+        self.take(namespace).into_iter().for_each(|machine| alone.put(namespace, machine));
+        self.pass_over(at, batch)?;
+        Ok(Some(Away { namespace, alone, at, batch: batch.clone() }))
     }
 
-    /// From here on it is as if the entry had been applied in its place.
-    pub fn take_back(&mut self, Back { machine, told, .. }: Back) -> Elsewhere {
+    /// Puts the store back. From here on it is as if the entry had been applied in its place.
+    pub fn take_back(&mut self, Back { machine, told, .. }: Back) -> Changes {
         self.put(told.namespace, machine);
+        self.record_progress();
         told
     }
 }
@@ -83,22 +85,12 @@ impl Away {
     }
 
     /// # Errors
-    /// As `Machines::apply`.
+    /// As `Machines::apply_entry`.
     pub fn apply(self) -> Result<Back, Fault> {
-        let Self { namespace, mut machine, cluster, at, batch } = self;
-        let mut events = Vec::new();
-        machine.begin(at, &batch);
-        let applied =
-            batch.proposals.iter().map(|proposal| machine.apply_in((namespace, &cluster), proposal, &mut events));
-        let applied = applied.collect::<Result<Vec<Outcome>, Fault>>();
-        let (outcomes, leases) = match applied.and_then(|outcomes| Ok((outcomes, machine.end(at)?))) {
-            Ok(applied) => applied,
-            Err(fault) => {
-                machine.stop(namespace, fault)?;
-                events.clear();
-                (batch.proposals.iter().map(|_| super::stopped()).collect(), Vec::new())
-            }
-        };
-        Ok(Back { machine, outcomes, told: Elsewhere { namespace, events, leases, replaced_at: None } })
+        let Self { namespace, mut alone, at, batch } = self;
+        let mut applied = alone.apply_to_stores(at, &batch)?;
+        let machine = alone.take(namespace).ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
+        let told = applied.changes.pop().unwrap_or_else(|| Changes::none(namespace));
+        Ok(Back { machine, outcomes: applied.outcomes, told })
     }
 }

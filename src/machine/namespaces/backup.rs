@@ -1,7 +1,8 @@
-//! Backups: all namespaces in the place of all, or one in the place of one.
+//! Restores a backup into running stores: into all of them, or into one namespace.
 
-use super::{AppliedAll, Elsewhere, Machines, Space};
-use crate::machine::apply::{Applied, Outcome};
+use super::entry::reject;
+use super::{AppliedEntry, Changes, Machines, default_is_away};
+use crate::machine::apply::Outcome;
 use crate::machine::image::Image;
 use crate::machine::image::restore::Restored;
 use crate::machine::read::Reader;
@@ -14,8 +15,8 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Machines {
-    /// Those of an image, with the engines and the room for values of a state that is served: one of them is to take the
-    /// place of a namespace there.
+    /// Loads an image that shares its engines and value cache with the stores being served, so that one of its stores
+    /// can replace a namespace there.
     ///
     /// # Errors
     /// As `restore`.
@@ -25,148 +26,145 @@ impl Machines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
         let values = Arc::new(served.view().root.values.beside());
-        Self::restored(Restored::over(None, values, options, blocks)?)
+        Self::from_restored(Restored::over(None, values, options, blocks)?)
     }
 
-    /// One namespace's state after the last applied entry, as that of a store of its own.
+    /// One namespace's state after the last applied entry, as the image of a lone store.
     #[must_use]
     pub fn image_of(&self, namespace: NamespaceId) -> Option<Image> {
-        if namespace == DEFAULT_ID {
-            return Some(self.root.image().alone());
-        }
-        self.others.get(&namespace).map(|space| space.machine.image().alone())
+        self.get(namespace).map(|machine| machine.image().alone())
     }
 
-    /// As `Machine::succeed`, of all. A namespace of a name that was here keeps its number and its limits; others of
-    /// the backup get numbers of their own, and those that the backup has not end.
+    /// Applies a log entry that restores a backup, with `Machine::succeed`. No namespace may be away.
     ///
-    /// # Errors
-    /// As there.
-    pub fn succeed(&mut self, backup: Self, at: LogPosition, batch: &Batch) -> Result<AppliedAll, Fault> {
-        let Self { mut root, others: mut of_backup, .. } = backup;
-        let dropped = self.root.root.namespaces.iter().filter(|(name, _)| root.root.namespaces.find(name).is_none());
-        let revisions = dropped.filter_map(|(_, id)| Some(self.others.get(&id)?.machine.root.numbers.revision));
-        let highest = revisions.fold(root.root.namespaces.revision_floor(), Ord::max);
-        self.root.retire_revisions(highest);
-        // Before anybody can read it: by the backup's numbers other namespaces may be known here.
-        let theirs = std::mem::replace(&mut root.root.namespaces, self.root.root.namespaces.clone());
-        let Root { namespaces, sum, .. } = &mut root.root;
-        sum.remove(theirs.hash());
-        sum.add(namespaces.hash());
-        let pairs = namespaces.succeed(&theirs, sum);
-        let applied = self.root.succeed(root, at, batch)?;
-        let mut former = std::mem::take(&mut self.others);
-        self.sum = 0;
-        let mut elsewhere = Vec::new();
-        for (id, in_backup) in pairs {
-            let Some(Space { machine, .. }) = of_backup.remove(&in_backup) else { continue };
-            let limits = former.get(&id).map(|space| space.machine.root.limited_to());
-            let limits = limits.unwrap_or_else(|| machine.root.limited_to());
-            let mut own = former.remove(&id).map_or_else(|| self.root.beside(), |space| space.machine);
-            let applied = own.succeed(machine, at, batch)?;
-            own.follow(&self.root);
-            own.set_limits(limits);
-            own.publish();
-            self.put(id, own);
-            elsewhere.push(Elsewhere { namespace: id, events: Vec::new(), leases: applied.leases, replaced_at: None });
-        }
-        self.publish();
-        let ended = former.into_iter().map(|(id, space)| (id, space.machine)).collect();
-        Ok(AppliedAll { applied, elsewhere, ended })
-    }
-
-    /// Puts one store of a backup in the place of a namespace: its only one, or that of the same name. The namespace
-    /// keeps its limits and its host names.
+    /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
+    /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
+    /// its id, limits and host names.
     ///
     /// # Errors
     /// As `Machine::succeed`.
-    pub fn succeed_one(
+    pub fn apply_restore(
         &mut self,
-        namespace: NamespaceId,
-        backup: Self,
+        only: Option<NamespaceId>,
+        mut backup: Self,
         at: LogPosition,
         batch: &Batch,
-    ) -> Result<AppliedAll, Fault> {
-        self.root.begin(at, batch);
-        let found = self.root.root.namespaces.name_of(namespace).cloned();
-        let found = found.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()));
-        let found = found.and_then(|name| backup.only_or(&name));
-        let (mut elsewhere, mut ended) = (Vec::new(), Vec::new());
-        let result = match (found, self.take(namespace)) {
-            (Ok(machine), Some(mut own)) => {
-                let limits = own.root.limited_to();
-                // To drop a large state takes a while, which nobody should wait for here.
-                ended.push((namespace, Machine::from_root(own.root.clone())));
-                let Applied { leases, revision, .. } = own.succeed(machine, at, batch)?;
-                own.follow(&self.root);
-                own.set_limits(limits);
-                own.root.set_stopped(false);
-                own.publish();
-                self.put(namespace, own);
-                elsewhere.push(Elsewhere { namespace, events: Vec::new(), leases, replaced_at: Some(revision) });
-                Ok(Reply::Restored { revision })
+    ) -> Result<AppliedEntry, Fault> {
+        let mut applied = AppliedEntry::default();
+        let replacements = match only {
+            None => self.match_all(&mut backup)?,
+            Some(id) => {
+                self.pass_over(at, batch)?;
+                let name = self.cluster.namespaces.name_of(id);
+                let name = name.ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()));
+                let machine = match name.and_then(|name| backup.into_store(name)) {
+                    Ok(machine) => machine,
+                    Err(rejection) => return Ok(AppliedEntry { outcomes: vec![reject(rejection)], ..applied }),
+                };
+                applied.retired.extend(self.get(id).map(|former| (id, Machine::from_root(former.root.clone()))));
+                vec![(id, machine)]
             }
-            (Err(rejection), own) => {
-                own.into_iter().for_each(|own| self.put(namespace, own));
-                Err(rejection)
-            }
-            (Ok(_), None) => Err(Rejection::NamespaceNotFound(namespace.to_string())),
         };
-        let leases = self.root.end(at)?;
-        let outcomes = vec![Outcome { result, replayed: false }];
-        let applied = Applied { outcomes, events: Vec::new(), leases, revision: self.root.root.numbers.revision };
-        Ok(AppliedAll { applied, elsewhere, ended })
+        for (id, machine) in replacements {
+            applied.changes.push(self.replace_store(id, machine, at, batch)?);
+        }
+        applied.changes.sort_by_key(|changes| changes.namespace);
+        for id in self.readers.ids() {
+            if id != DEFAULT_ID && self.cluster.namespaces.name_of(id).is_none() {
+                applied.retired.extend(self.take(id).map(|machine| (id, machine)));
+            }
+        }
+        self.publish_readers();
+        let revision = applied.changes.first().and_then(|first| first.replaced_at).unwrap_or_default();
+        applied.outcomes.push(Outcome { result: Ok(Reply::Restored { revision }), replayed: false });
+        Ok(applied)
+    }
+
+    /// Takes all stores out of a backup, `default` first, and gives each the id that it will have here.
+    fn match_all(&mut self, backup: &mut Self) -> Result<Vec<(NamespaceId, Machine)>, Fault> {
+        let mut default = backup.take(DEFAULT_ID).ok_or_else(default_is_away)?;
+        let theirs = Arc::clone(&backup.cluster);
+        let dropped = self.cluster.namespaces.iter().filter(|(name, _)| theirs.namespaces.find(name).is_none());
+        let revisions = dropped.filter_map(|(_, id)| Some(self.get(id)?.root.numbers.revision));
+        self.retire_revisions(revisions.fold(theirs.namespaces.revision_floor(), Ord::max));
+        // The table is replaced before anybody can read it: the backup's ids may mean other namespaces here.
+        let Root { namespaces, sum, .. } = &mut default.root;
+        sum.remove(namespaces.hash());
+        namespaces.clone_from(&self.cluster.namespaces);
+        sum.add(namespaces.hash());
+        namespaces.succeed(&theirs.namespaces, sum);
+        let matched =
+            namespaces.iter().filter_map(|(name, id)| Some((id, backup.take(theirs.namespaces.find(name)?)?)));
+        let mut stores: Vec<_> = matched.collect();
+        stores.insert(0, (DEFAULT_ID, default));
+        Ok(stores)
+    }
+
+    fn replace_store(
+        &mut self,
+        namespace: NamespaceId,
+        backup: Machine,
+        at: LogPosition,
+        batch: &Batch,
+    ) -> Result<Changes, Fault> {
+        let limits = self.get(namespace).unwrap_or(&backup).root.limited_to();
+        let mut machine = self.take(namespace).map_or_else(|| self.create_store(), Ok)?;
+        let applied = machine.succeed(backup, at, batch)?;
+        // `default` is where the cluster's settings come from.
+        if namespace != DEFAULT_ID {
+            machine.follow(&self.cluster);
+            machine.set_limits(limits);
+            machine.publish();
+        }
+        self.put(namespace, machine);
+        self.publish_cluster();
+        Ok(Changes { leases: applied.leases, replaced_at: Some(applied.revision), ..Changes::none(namespace) })
     }
 
     /// Counts what a restore of this backup leaves out: in all namespaces, or in the one that is restored.
     pub(crate) fn count_left_out(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
+        let only = namespace.and_then(|name| self.cluster.namespaces.find(name));
         let mut total = LeftOut::default();
-        match namespace.and_then(|name| self.others.get(&self.root.root.namespaces.find(name)?)) {
-            Some(space) => space.machine.add_left_out(policy, &mut total),
-            None => {
-                self.root.add_left_out(policy, &mut total);
-                self.others.values().for_each(|space| space.machine.add_left_out(policy, &mut total));
-            }
+        for (_, store) in self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id)) {
+            store.machine.add_left_out(policy, &mut total);
         }
         total
     }
 
     /// The salted hash of root's password. No API but a backup reveals it.
     pub(crate) fn root_password_hash(&self) -> Option<&str> {
-        Some(self.root.root.auth.user("root")?.password.as_ref()?.as_str())
+        Some(self.cluster.auth.user("root")?.password.as_ref()?.as_str())
     }
 
-    /// Whether a namespace of this name could go on with this backup.
+    /// Checks that this backup can be restored into a namespace of this name.
     ///
     /// # Errors
-    /// `BadSnapshot`: it has several, and none of that name.
+    /// `BadSnapshot`: it has several stores, and none of that name.
     pub fn has_for(&self, name: &str) -> Result<(), Rejection> {
-        if self.others.is_empty() || self.root.root.namespaces.find(name).is_some() {
-            return Ok(());
-        }
-        Err(Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
+        self.find_store(name).map(drop)
     }
 
-    /// One namespace as a store of its own; of a backup that has only one store, that.
+    fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
+        let found = self.cluster.namespaces.find(name).or((self.stores.len() == 1).then_some(DEFAULT_ID));
+        found.ok_or_else(|| Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
+    }
+
+    /// Makes a lone store of the named namespace, or of the backup's only store.
     ///
     /// # Errors
-    /// `BadSnapshot`: there are several, and none of that name.
+    /// As `has_for`.
     pub fn only(self, name: &str) -> Result<Self, Rejection> {
-        let mut machine = self.only_or(name)?;
+        let mut machine = self.into_store(name)?;
         machine.root.set_limits(Limits::default());
-        machine.root.set_stopped(false);
         machine.publish();
-        Ok(Self::of(machine))
+        Ok(Self::from_default(machine))
     }
 
-    fn only_or(mut self, name: &str) -> Result<Machine, Rejection> {
-        self.has_for(name)?;
-        match self.root.root.namespaces.find(name).and_then(|id| self.take(id)) {
-            Some(machine) => Ok(machine),
-            None => {
-                self.root.root.forget_namespaces();
-                Ok(self.root)
-            }
-        }
+    fn into_store(mut self, name: &str) -> Result<Machine, Rejection> {
+        let id = self.find_store(name)?;
+        let mut machine = self.take(id).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
+        machine.root.forget_namespaces();
+        machine.root.set_stopped(false);
+        Ok(machine)
     }
 }

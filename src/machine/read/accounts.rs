@@ -103,9 +103,9 @@ impl View {
     /// Finds a role of the caller that allows a request by itself.
     pub(crate) fn find_allowing_role(&self, caller: &Caller, request: &dyn Request) -> Option<String> {
         let name = caller.name()?;
-        let roles = match (caller, &self.cluster) {
-            (Caller::External { roles, .. }, None) => roles.clone(),
-            (Caller::User { .. }, None) | (Caller::Tenant { .. }, _) => self.user(&Caller::System, name).ok()?,
+        let roles = match caller {
+            Caller::External { roles, .. } if self.scope.is_none() => roles.clone(),
+            _ if self.tables().find_own_account(caller).is_some() => self.user(&Caller::System, name).ok()?,
             _ => self.list_caller_roles(caller),
         };
         roles.into_iter().find(|role| !role.contains(SEPARATOR) && self.is_allowed_by_role(name, role, request))
@@ -133,7 +133,7 @@ impl View {
             return Some(Coverage::All);
         }
         match self.ready_role(role) {
-            Some(ReadyRole::Operator) if self.cluster.is_none() => return Some(Coverage::Indirect),
+            Some(ReadyRole::Operator) if self.scope.is_none() => return Some(Coverage::Indirect),
             Some(ReadyRole::Backup) if demand.needs.iter().all(|need| matches!(need, Need::Read(_))) => {
                 return Some(Coverage::Indirect);
             }

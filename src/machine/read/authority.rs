@@ -6,14 +6,15 @@
 //! they are then, so no right outlives its revocation.
 
 use super::rights::{NarrowRight, Rights};
-use crate::machine::state::auth::User;
+use crate::machine::state::auth::{AuthState, User};
+use crate::machine::state::cluster::{Cluster, Scope};
 use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
-use crate::model::namespace::DEFAULT_NAME;
+use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{
-    AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need,
-    Op, RangeOp, Rejection, Txn,
+    Account, AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice,
+    NamespaceId, Need, Op, RangeOp, Rejection, Txn,
 };
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -146,23 +147,57 @@ impl Standing<'_> {
     }
 }
 
-/// By what a request is decided: the tables of the namespace that it is for, and the cluster's, whose root may do
-/// anything in all.
+fn find_user<'a>(auth: &'a AuthState, account: Account<'_>) -> Result<&'a User, AuthRefusal> {
+    let user = auth.user(account.name).ok_or(AuthRefusal::InvalidToken)?;
+    if account.auth_revision < user.since { Err(AuthRefusal::OldRevision) } else { Ok(user) }
+}
+
+impl Cluster {
+    /// Whether the caller may do anything in every namespace, once the cluster has authentication.
+    fn is_root(&self, caller: &Caller) -> Result<bool, AuthRefusal> {
+        match (caller, caller.account()) {
+            (Caller::System, _) => Ok(true),
+            (Caller::Anonymous, _) => Err(AuthRefusal::NobodyGiven),
+            (Caller::External { roles, .. }, _) => Ok(User::external(roles).is_root()),
+            (_, Some(account)) if account.namespace == DEFAULT_ID => Ok(find_user(&self.auth, account)?.is_root()),
+            _ => Ok(false),
+        }
+    }
+
+    /// Only root learns that a namespace does not exist, so that others cannot probe which do.
+    pub(in crate::machine) fn refuse_missing_namespace(&self, caller: &Caller, namespace: NamespaceId) -> Rejection {
+        match if self.auth.enabled() { self.is_root(caller) } else { Ok(true) } {
+            Ok(true) => Rejection::NamespaceNotFound(namespace.to_string()),
+            Ok(false) => Rejection::PermissionDenied(Need::Namespace(namespace)),
+            Err(refusal) => refusal.into(),
+        }
+    }
+}
+
+/// The users and roles that decide a request: those of its namespace, and the cluster's.
 #[derive(Clone, Copy)]
 pub(crate) struct Tables<'a> {
     own: &'a Root,
-    /// For another namespace than the default one.
-    cluster: Option<(NamespaceId, &'a Root)>,
+    scope: Option<&'a Scope>,
 }
 
 impl<'a> Tables<'a> {
-    pub(crate) fn new(own: &'a Root, cluster: Option<(NamespaceId, &'a Root)>) -> Self {
-        Self { own, cluster }
+    pub(crate) fn new(own: &'a Root, scope: Option<&'a Scope>) -> Self {
+        Self { own, scope }
     }
 
-    /// Whether one has to say who one is: in a cluster with users, in each of its namespaces, too.
+    pub(crate) fn namespace(self) -> NamespaceId {
+        self.scope.map_or(DEFAULT_ID, |scope| scope.namespace)
+    }
+
+    /// Whether callers must authenticate. If the cluster requires that, every namespace does.
     pub(crate) fn enabled(self) -> bool {
-        self.own.auth.enabled() || self.cluster.is_some_and(|(_, cluster)| cluster.auth.enabled())
+        self.own.auth.enabled() || self.scope.is_some_and(|scope| scope.cluster.auth.enabled())
+    }
+
+    /// The caller's account, if it is one of this namespace.
+    pub(super) fn find_own_account(self, caller: &Caller) -> Option<Account<'_>> {
+        caller.account().filter(|account| account.namespace == self.namespace())
     }
 
     /// Grants `request` if its caller is who it says and has every right it needs.
@@ -187,49 +222,40 @@ impl<'a> Tables<'a> {
         if !self.enabled() {
             return Ok(Standing::Everything);
         }
-        let (name, user) = match (caller, self.cluster) {
-            (Caller::System, _) => return Ok(Standing::Everything),
-            (Caller::Anonymous, _) => return Err(AuthRefusal::NobodyGiven.into()),
-            (Caller::User { name, .. } | Caller::External { name, .. }, Some((namespace, cluster))) => {
-                let cluster = Self::new(cluster, None);
-                if !cluster.enabled() {
+        let (name, user) = match (self.find_own_account(caller), caller, self.scope) {
+            (Some(account), ..) => (account.name.into(), Cow::Borrowed(find_user(&self.own.auth, account)?)),
+            (_, Caller::System, _) => return Ok(Standing::Everything),
+            (_, Caller::Anonymous, _) => return Err(AuthRefusal::NobodyGiven.into()),
+            (_, Caller::External { name, roles }, None) => (name.into(), Cow::Owned(User::external(roles))),
+            (_, _, None) => return Ok(Standing::Nothing),
+            (_, Caller::Tenant { .. }, Some(scope)) => {
+                return Err(Rejection::PermissionDenied(Need::Namespace(scope.namespace)));
+            }
+            (_, Caller::User { name, .. } | Caller::External { name, .. }, Some(Scope { namespace, cluster })) => {
+                if !cluster.auth.enabled() {
                     return Err(AuthRefusal::NobodyGiven.into());
                 }
-                if let Standing::Everything = cluster.find_standing(caller)? {
+                if cluster.is_root(caller)? {
                     return Ok(Standing::Everything);
                 }
                 let roles = self.list_provider_roles(caller);
                 if roles.is_empty() {
-                    return Err(Rejection::PermissionDenied(Need::Namespace(namespace)));
+                    return Err(Rejection::PermissionDenied(Need::Namespace(*namespace)));
                 }
                 (qualify_name(name, DEFAULT_NAME).into(), Cow::Owned(User::external(&roles)))
             }
-            (Caller::Tenant { namespace, name, auth_revision }, Some((own, _))) if *namespace == own => {
-                (name.into(), Cow::Borrowed(self.user(name, *auth_revision)?))
-            }
-            (Caller::Tenant { .. }, Some((namespace, _))) => {
-                return Err(Rejection::PermissionDenied(Need::Namespace(namespace)));
-            }
-            (Caller::Tenant { .. }, None) => return Ok(Standing::Nothing),
-            (Caller::User { name, auth_revision }, None) => {
-                (name.into(), Cow::Borrowed(self.user(name, *auth_revision)?))
-            }
-            (Caller::External { name, roles }, None) => (name.into(), Cow::Owned(User::external(roles))),
         };
         Ok(if user.is_root() { Standing::Everything } else { Standing::Limited(Rights { root: self.own, name, user }) })
     }
 
     /// The roles that the identity provider gives a caller in this namespace, unless that is `default`.
     fn list_provider_roles(self, caller: &Caller) -> Vec<String> {
-        let (Caller::External { roles, .. }, Some((id, cluster))) = (caller, self.cluster) else { return Vec::new() };
-        let here = cluster.namespaces.name_of(id).filter(|_| cluster.numbers.feature_level >= FEATURE_LEVEL_0_3);
+        let (Caller::External { roles, .. }, Some(Scope { namespace, cluster })) = (caller, self.scope) else {
+            return Vec::new();
+        };
+        let here = cluster.namespaces.name_of(*namespace).filter(|_| cluster.feature_level >= FEATURE_LEVEL_0_3);
         let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here?)?.strip_suffix(SEPARATOR));
         roles.map(str::to_owned).collect()
-    }
-
-    fn user(self, name: &str, auth_revision: i64) -> Result<&'a User, AuthRefusal> {
-        let user = self.own.auth.user(name).ok_or(AuthRefusal::InvalidToken)?;
-        if auth_revision < user.since { Err(AuthRefusal::OldRevision) } else { Ok(user) }
     }
 
     /// Who is to own the leases that this caller is granted, and to have written what it writes.
@@ -237,15 +263,11 @@ impl<'a> Tables<'a> {
         if self.own.numbers.feature_level < OWNERS_FEATURE_LEVEL || !self.enabled() {
             return None;
         }
-        match caller {
-            Caller::Anonymous | Caller::System => None,
-            Caller::User { name, .. } if self.cluster.is_none() => self.own.auth.name_of(name),
-            Caller::Tenant { name, .. } => self.own.auth.name_of(name),
-            Caller::User { name, .. } | Caller::External { name, .. } => {
-                let is_visitor = self.cluster.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
-                Some(if is_visitor { qualify_name(name, DEFAULT_NAME).into() } else { name.as_str().into() })
-            }
+        if let Some(account) = self.find_own_account(caller) {
+            return self.own.auth.name_of(account.name);
         }
+        let is_visitor = self.scope.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
+        caller.name().map(|name| if is_visitor { qualify_name(name, DEFAULT_NAME).into() } else { name.into() })
     }
 }
 

@@ -11,6 +11,7 @@ use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
 use crate::machine::stop::Stop;
 use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limits};
+use crate::storage::record;
 use std::collections::BTreeMap;
 
 /// How many revisions the first look covers for each change that is wanted, and by how much the next one has more.
@@ -19,8 +20,7 @@ const FURTHER: i64 = 16;
 /// Reading one stored record costs about as much as visiting this many keys in the index.
 const KEYS_PER_RECORD: usize = 16;
 
-/// By revision, and number in it.
-type Found<'a> = BTreeMap<(Revision, u32), (&'a KeyRecord, Place)>;
+type Found<'a> = BTreeMap<record::Place, (&'a KeyRecord, Place)>;
 
 impl Source<'_> {
     pub(crate) fn changes(&self, op: Authorized<&ChangesOp>) -> Result<ChangesPage, Stop> {
@@ -57,13 +57,7 @@ impl Source<'_> {
     }
 
     /// The newest `count` changes before a place. Returns `None` if a look would visit more than `keys_max` keys.
-    fn search_index(
-        &self,
-        op: &ChangesOp,
-        before: (Revision, u32),
-        count: usize,
-        keys_max: usize,
-    ) -> Option<Found<'_>> {
+    fn search_index(&self, op: &ChangesOp, before: record::Place, count: usize, keys_max: usize) -> Option<Found<'_>> {
         // What was written at the compacted revision itself is told of, too.
         let end = self.root.numbers.compacted.saturating_sub(1).max(0);
         let mut span = i64::try_from(count).unwrap_or(i64::MAX).saturating_mul(REVISIONS_FOR_EACH);
@@ -81,7 +75,7 @@ impl Source<'_> {
     fn search_history(
         &self,
         op: &ChangesOp,
-        before: (Revision, u32),
+        before: record::Place,
         count: usize,
         records_max: usize,
     ) -> Result<Option<Found<'_>>, Stop> {
@@ -124,7 +118,7 @@ impl Source<'_> {
         &self,
         op: &ChangesOp,
         above: Revision,
-        before: (Revision, u32),
+        before: record::Place,
         count: usize,
         keys_max: usize,
     ) -> Option<Found<'_>> {

@@ -7,10 +7,12 @@
 use super::authority::{Authorized, Request, Tables};
 use super::{Source, key_value, newest};
 use crate::machine::state::auth::{Key, User};
+use crate::machine::state::cluster::{Cluster, Scope};
 use crate::machine::state::leases::Lease;
 use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{Published, Root};
 use crate::model::event::PrevRef;
+use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
     Access, AuthRefusal, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault, HistoryOp,
@@ -18,6 +20,7 @@ use crate::model::{
     NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, ReadyRole, Rejection, Revision,
     TokenHash,
 };
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
@@ -26,32 +29,24 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct Reader {
     pub(crate) published: Arc<Published>,
-    /// Of another namespace than the default one.
-    within: Option<(NamespaceId, Cluster)>,
+    namespace: NamespaceId,
+    /// `None` where the store needs no `Scope`.
+    cluster: Option<Arc<ArcSwap<Cluster>>>,
 }
 
-/// What gives the cluster's own state, by which is decided who may be in a namespace.
-#[derive(Debug, Clone)]
-pub(crate) struct Cluster(Arc<Published>);
-
 impl Reader {
-    /// Of the default namespace.
-    pub(crate) fn cluster(&self) -> Cluster {
-        Cluster(Arc::clone(&self.published))
-    }
-
     pub(crate) fn new(published: Arc<Published>) -> Self {
-        Self { published, within: None }
+        Self { published, namespace: DEFAULT_ID, cluster: None }
     }
 
-    pub(crate) fn within(self, namespace: NamespaceId, cluster: &Cluster) -> Self {
-        Self { within: Some((namespace, cluster.clone())), ..self }
+    pub(crate) fn within(self, namespace: NamespaceId, cluster: &Arc<ArcSwap<Cluster>>) -> Self {
+        Self { namespace, cluster: (namespace != DEFAULT_ID).then(|| Arc::clone(cluster)), ..self }
     }
 
     #[must_use]
     pub fn view(&self) -> View {
-        let cluster = self.within.as_ref().map(|(id, Cluster(published))| (*id, published.newest()));
-        View { root: self.published.newest(), cluster }
+        let scope = self.cluster.as_ref().map(|cell| Scope { namespace: self.namespace, cluster: cell.load_full() });
+        View { root: self.published.newest(), scope }
     }
 }
 
@@ -59,8 +54,7 @@ impl Reader {
 #[derive(Clone)]
 pub struct View {
     pub(in crate::machine) root: Arc<Root>,
-    /// The cluster's own state then, for the view of another namespace than the default one.
-    pub(in crate::machine) cluster: Option<(NamespaceId, Arc<Root>)>,
+    pub(in crate::machine) scope: Option<Scope>,
 }
 
 impl fmt::Debug for Reader {
@@ -170,7 +164,7 @@ impl View {
     }
 
     pub(super) fn tables(&self) -> Tables<'_> {
-        Tables::new(&self.root, self.cluster.as_ref().map(|(id, cluster)| (*id, &**cluster)))
+        Tables::new(&self.root, self.scope.as_ref())
     }
 
     pub(in crate::machine) fn authorized<'a, T: Request>(
@@ -184,10 +178,7 @@ impl View {
     /// A user of this namespace, as whoever asks.
     #[must_use]
     pub fn caller(&self, name: String, auth_revision: i64) -> Caller {
-        match self.cluster {
-            Some((namespace, _)) => Caller::Tenant { namespace, name, auth_revision },
-            None => Caller::User { name, auth_revision },
-        }
+        Caller::user(self.tables().namespace(), name, auth_revision)
     }
 
     #[must_use]
@@ -204,7 +195,7 @@ impl View {
     /// Log time of the last applied batch, of whatever namespace.
     #[must_use]
     pub fn now_ms(&self) -> u64 {
-        let cluster = self.cluster.as_ref().map_or(0, |(_, cluster)| cluster.numbers.now_ms);
+        let cluster = self.scope.as_ref().map_or(0, |scope| scope.cluster.now_ms);
         self.root.numbers.now_ms.max(cluster)
     }
 

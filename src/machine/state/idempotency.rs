@@ -170,7 +170,8 @@ impl Table {
         caller: &Caller,
         asked: &Idempotency,
         outcome: &Result<Reply, Rejection>,
-        (revision, now_ms): (Revision, u64),
+        revision: Revision,
+        now_ms: u64,
         sum: &mut Sum,
     ) -> Result<(), Fault> {
         if let Err(Rejection::QuotaExceeded { .. } | Rejection::DiskFull) = outcome {

@@ -4,6 +4,7 @@
 //! requests, rights, or how a state comes to be.
 
 pub(super) mod auth;
+pub(super) mod cluster;
 pub(super) mod hash;
 pub(super) mod idempotency;
 pub(super) mod index;

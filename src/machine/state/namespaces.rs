@@ -183,15 +183,14 @@ impl Namespaces {
         Ok(())
     }
 
-    /// Goes on with the names of a backup. One that was here keeps its number and host names, others get new numbers and
-    /// the host names that are free; answers of each its number here and in the backup.
-    pub(crate) fn succeed(&mut self, backup: &Self, sum: &mut Sum) -> Vec<(NamespaceId, NamespaceId)> {
+    /// Takes over the names of a backup. A namespace that exists here keeps its id and host names. The others get new
+    /// ids, and those of their host names that are free.
+    pub(crate) fn succeed(&mut self, backup: &Self, sum: &mut Sum) {
         let former = std::mem::take(&mut self.by_name);
         self.names.clear();
         former.iter().for_each(|(name, id)| sum.remove(hash_of(name, *id)));
         let ended: Vec<_> = former.iter().filter(|(name, _)| backup.find(name).is_none()).map(|(_, id)| *id).collect();
         ended.into_iter().for_each(|id| self.drop_hosts(id, sum));
-        let mut pairs = Vec::with_capacity(backup.by_name.len());
         for (name, of_backup) in backup.iter() {
             let id = former.get(name).copied().unwrap_or_else(|| {
                 self.give(self.last + 1, sum);
@@ -201,9 +200,7 @@ impl Namespaces {
                 self.last
             });
             self.put(Arc::clone(name), id, sum);
-            pairs.push((id, of_backup));
         }
-        pairs
     }
 
     /// The table's part of the state's hash.

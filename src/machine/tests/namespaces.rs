@@ -2,8 +2,8 @@
 
 use super::generate::{Dice, next_ms, proposal};
 use super::support::{Rig, check_streaming_agrees, put, single, snapshot_of, store};
-use crate::machine::apply::{Applied, Outcome};
-use crate::machine::{AppliedAll, LeaseChange, Machine, Machines, Options};
+use crate::machine::apply::Outcome;
+use crate::machine::{AppliedEntry, Away, LeaseChange, Machine, Machines, Options, concerns};
 use crate::model::failure::TooMany;
 use crate::model::{
     Batch, Caller, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, NamespaceLimits, Op, Proposal, RangeOp,
@@ -89,7 +89,7 @@ impl World {
         machine
     }
 
-    fn apply(&mut self, proposals: Vec<Proposal>) -> AppliedAll {
+    fn apply(&mut self, proposals: Vec<Proposal>) -> AppliedEntry {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let now_ms = self.now_ms;
@@ -105,7 +105,11 @@ impl World {
                 _ => of_default.push((position, proposal)),
             }
         }
-        let outcomes = &all.applied.outcomes;
+        let outcomes = &all.outcomes;
+        let changes = |id| {
+            let changes = all.changes.iter().find(|changes| changes.namespace == id);
+            changes.map_or_else(|| text(&[], &[]), |changes| text(&changes.events, &changes.leases))
+        };
         let same = |machine: &mut Machine, given: Vec<(usize, Proposal)>| {
             let (positions, proposals): (Vec<usize>, Vec<Proposal>) = given.into_iter().unzip();
             let applied = machine.apply(at, &batch(proposals)).unwrap();
@@ -115,26 +119,22 @@ impl World {
             applied
         };
         let applied = same(&mut self.default, of_default);
-        assert_eq!(text(&all.applied.events, &all.applied.leases), text(&applied.events, &applied.leases));
+        assert_eq!(changes(0), text(&applied.events, &applied.leases));
         for (id, given) in theirs {
             let Some((_, machine)) = self.alone.get_mut(&id) else { continue };
             let applied = same(machine, given);
-            let told = all.elsewhere.iter().find(|told| told.namespace == id);
-            let told = told.map_or_else(|| text(&[], &[]), |told| text(&told.events, &told.leases));
-            assert_eq!(told, text(&applied.events, &applied.leases), "VIOLATION: in {id}");
+            assert_eq!(changes(id), text(&applied.events, &applied.leases), "VIOLATION: in {id}");
         }
         all
     }
 
     /// What one namespace alone is to do is done apart every other time.
-    fn apply_some_way(&mut self, at: LogPosition, batch: &Batch) -> AppliedAll {
-        let away = if at.index.is_multiple_of(2) { self.all.send_away(at, batch).unwrap() } else { None };
-        let Some(away) = away else { return self.all.apply(at, batch).unwrap() };
+    fn apply_some_way(&mut self, at: LogPosition, batch: &Batch) -> AppliedEntry {
+        let away = if at.index.is_multiple_of(2) { self.all.detach(at, batch).unwrap() } else { None };
+        let Some(away) = away else { return self.all.apply_entry(at, batch).unwrap() };
         let mut back = away.apply().unwrap();
         let outcomes = std::mem::take(&mut back.outcomes);
-        let told = self.all.take_back(back);
-        let applied = Applied { outcomes, events: Vec::new(), leases: Vec::new(), revision: 0 };
-        AppliedAll { applied, elsewhere: vec![told], ended: Vec::new() }
+        AppliedEntry { outcomes, changes: vec![self.all.take_back(back)], ..AppliedEntry::default() }
     }
 
     /// Without the lone machines.
@@ -142,7 +142,7 @@ impl World {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals };
-        self.all.apply(at, &batch).unwrap().applied.outcomes
+        self.all.apply_entry(at, &batch).unwrap().outcomes
     }
 
     fn create(&mut self, name: &str) -> NamespaceId {
@@ -150,7 +150,7 @@ impl World {
     }
 
     fn manage(&mut self, command: NamespaceCommand) -> Result<NamespaceId, Rejection> {
-        let outcome = self.apply(vec![system(Command::Namespace(command.clone()))]).applied.outcomes.remove(0);
+        let outcome = self.apply(vec![system(Command::Namespace(command.clone()))]).outcomes.remove(0);
         let Reply::Namespace { id } = outcome.result? else { panic!("another reply") };
         match command {
             NamespaceCommand::Create { name, limits, .. } => drop(self.alone.insert(id, (name, self.fresh(limits)))),
@@ -165,7 +165,11 @@ impl World {
     }
 
     fn check(&self) {
-        assert_eq!(self.all.root().state_hash(), self.default.state_hash(), "VIOLATION: the default namespace differs");
+        assert_eq!(
+            self.all.get(0).unwrap().state_hash(),
+            self.default.state_hash(),
+            "VIOLATION: the default namespace differs"
+        );
         let ids: Vec<NamespaceId> = self.all.readers().ids().into_iter().skip(1).collect();
         assert!(ids.iter().eq(self.alone.keys()), "{ids:?}");
         for (id, (name, machine)) in &self.alone {
@@ -193,7 +197,7 @@ impl World {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals: Vec::new() };
-        self.all.succeed(restored(&self.options, &backup.all).unwrap(), at, &batch).unwrap();
+        self.all.apply_restore(None, restored(&self.options, &backup.all).unwrap(), at, &batch).unwrap();
         let load = |blocks: &[Bytes]| super::support::restore(&self.options, blocks.to_vec()).unwrap();
         let mut former: BTreeMap<String, Machine> = std::mem::take(&mut self.alone).into_values().collect();
         let names = self.all.reader().view().namespaces();
@@ -208,7 +212,7 @@ impl World {
             machine.publish();
             self.alone.insert(id, (name.to_string(), machine));
         }
-        let table = self.all.root().root.namespaces.clone();
+        let table = self.all.get(0).unwrap().root.namespaces.clone();
         self.default.succeed(load(&backup.default), at, &batch).unwrap();
         // The numbers are the one thing that a machine alone does not know of.
         let root = &mut self.default.root;
@@ -280,6 +284,47 @@ fn each_namespace_is_what_it_would_be_alone() {
     }
 }
 
+/// Terms begin and members change while a namespace is away. `default` must record all of that when it is back.
+#[test]
+fn a_namespace_that_is_away_for_several_entries_changes_no_result() {
+    for seed in 0..short_or_long(4, 25) {
+        let mut dice = Dice(seed);
+        let [mut inline, mut apart] = [(); 2].map(|()| World::new(Options::default()));
+        for world in [&mut inline, &mut apart] {
+            assert_eq!(["a", "b"].map(|name| world.create(name)), [1, 2]);
+        }
+        let (mut term, mut now_ms) = (inline.term, inline.now_ms);
+        let mut away: Option<(Away, Vec<Outcome>)> = None;
+        for index in 10..300 {
+            term += u64::from(dice.one_in(4));
+            now_ms = next_ms(&mut dice, now_ms);
+            let at = LogPosition { term, node: 1, index };
+            if dice.one_in(8) {
+                let membership = dice.one_in(2).then(|| Bytes::from(index.to_string()));
+                inline.all.note(at, membership.clone()).unwrap();
+                apart.all.note(at, membership).unwrap();
+                continue;
+            }
+            let Proposal { caller, idempotency, command } = proposal(&mut dice, 9);
+            let proposals = vec![Proposal { caller, idempotency, command: command.within(dice.below(4)) }];
+            let batch = Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
+            if let Some((away, expected)) = away.take_if(|(away, _)| concerns(&batch, away.namespace())) {
+                let back = away.apply().unwrap();
+                assert_eq!(back.outcomes, expected);
+                apart.all.take_back(back);
+                assert_eq!(apart.all.state_hash(), inline.all.state_hash());
+                assert_eq!(blocks(&apart.all), blocks(&inline.all));
+            }
+            let expected = inline.all.apply_entry(at, &batch).unwrap().outcomes;
+            match away.is_none().then(|| apart.all.detach(at, &batch).unwrap()).flatten() {
+                Some(detached) => away = Some((detached, expected)),
+                None => assert_eq!(apart.all.apply_entry(at, &batch).unwrap().outcomes, expected),
+            }
+            assert_eq!((apart.all.applied(), apart.all.membership()), (Some(at), inline.all.membership()));
+        }
+    }
+}
+
 /// At other times in the one than in the others: nothing may depend on it.
 fn trim(world: &mut World, dice: &mut Dice) {
     let readers = world.all.readers();
@@ -301,8 +346,7 @@ fn at_its_limits_a_namespace_takes_no_more_and_gives_back() {
     let mut world = World::new(Options::default());
     let limits = NamespaceLimits { keys: Some(2), leases: Some(1), ..LIMITS };
     let id = world.manage(NamespaceCommand::Create { name: "a".into(), limits, hosts: Vec::new() }).unwrap();
-    let mut ask =
-        |command: Command| world.apply(vec![system(command.within(id))]).applied.outcomes.remove(0).result.map(drop);
+    let mut ask = |command: Command| world.apply(vec![system(command.within(id))]).outcomes.remove(0).result.map(drop);
     let txn = |success: Vec<Op>| Command::Txn(Txn { success, ..Txn::default() });
     let full = |what, limit| Err(Rejection::LimitReached { what, limit });
     assert_eq!(ask(txn(vec![put("a", "1"), put("b", "1"), put("c", "1")])), full(TooMany::Keys, 2));
@@ -414,8 +458,8 @@ fn before_every_member_knows_them_there_are_none() {
     let mut machines = Machines::new(store(), &Options::default());
     let create = NamespaceCommand::Create { name: "a".into(), limits: LIMITS, hosts: Vec::new() };
     let batch = Batch { proposed_at_ms: 0, wall_ms: 0, proposals: vec![system(Command::Namespace(create))] };
-    let applied = machines.apply(LogPosition { term: 1, node: 1, index: 1 }, &batch).unwrap();
-    assert!(matches!(applied.applied.outcomes[0].result, Err(Rejection::Invalid { .. })));
+    let applied = machines.apply_entry(LogPosition { term: 1, node: 1, index: 1 }, &batch).unwrap();
+    assert!(matches!(applied.outcomes[0].result, Err(Rejection::Invalid { .. })));
     assert_eq!(machines.readers().ids(), [0]);
 }
 
@@ -427,7 +471,7 @@ fn without_namespaces_image_and_hash_are_a_lone_machines() {
         let proposals = vec![put_in(0, &["a", "b"])];
         rig.apply(proposals.clone());
         let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals };
-        machines.apply(LogPosition { term: 1, node: 1, index }, &batch).unwrap();
+        machines.apply_entry(LogPosition { term: 1, node: 1, index }, &batch).unwrap();
     }
     assert_eq!(machines.state_hash(), rig.machine.state_hash());
     assert_eq!(blocks(&machines), rig.blocks());
@@ -460,7 +504,7 @@ fn a_broken_namespace_is_only_read_and_the_others_go_on() {
     let backup = gathered(|keep| world.all.image_of(a).unwrap().write_to(&|| Ok(()), keep));
     world.apply(vec![put_in(a, &["l"]), system(Command::LeaseGrant { id: 7, ttl_ms: 1000 }.within(a))]);
     let before = world.all.readers().of(a).unwrap().view().revision();
-    world.all.machine_mut(a).root.attached.insert(7, "nowhere".into());
+    world.all.update(a, |machine| machine.root.attached.insert(7, "nowhere".into()));
     let revoke = Command::LeaseRevoke { id: 7, reason: crate::model::DeleteReason::LeaseRevoked };
     let results =
         |outcomes: Vec<Outcome>| outcomes.into_iter().map(|outcome| outcome.result.is_ok()).collect::<Vec<_>>();
@@ -476,7 +520,7 @@ fn a_broken_namespace_is_only_read_and_the_others_go_on() {
     let loaded = Machines::restore_beside(&world.all.reader(), &world.options, backup.into_iter().map(Ok)).unwrap();
     let at = LogPosition { term: 1, node: 1, index: world.index + 1 };
     let batch = Batch { proposed_at_ms: world.now_ms, wall_ms: 0, proposals: Vec::new() };
-    world.all.succeed_one(a, loaded, at, &batch).unwrap();
+    world.all.apply_restore(Some(a), loaded, at, &batch).unwrap();
     world.index += 1;
     assert_eq!((view(&world).is_stopped(), view(&world).stats().keys), (false, 1));
     assert_eq!(results(world.apply_to_all(vec![put_in(a, &["z"])])), [true]);

@@ -6,7 +6,8 @@
 
 use crate::env::{Clock, TaskSet};
 use crate::machine::{self, Machines, Outcome, Reader, Readers};
-use crate::model::{Failure, Fault, Proposal};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Failure, Fault, NamespaceId, Proposal};
 use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
@@ -24,7 +25,7 @@ use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::transport::Transport;
 use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
-use crate::raft::snapshots::state_machine::{Core, StateMachine};
+use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
 use crate::raft::state::restored::{NewStore, Restorer};
 use crate::raft::state::trimmer;
@@ -182,7 +183,7 @@ impl Consensus {
     fn start_tasks(replica: Arc<Replica>, wal: Wal, recovered: watch::Sender<bool>, fatal: Fatal) -> Self {
         let Replica { link, tasks, snapshots, metrics, options, .. } = &*replica;
         let reads = Reads::start(replica.clone());
-        tasks.spawn_until_stop("recovery", report_recovery(link.raft.clone(), recovered));
+        tasks.spawn_until_stop("recovery", report_recovery(link.clone(), recovered));
         tasks.spawn_until_stop("trimmer", trimmer::run(link.applier.clone(), replica.clock().clone(), tasks.clone()));
         tasks.spawn_until_stop("snapshot keeper", snapshots.clone().keep(link.raft.clone()));
         if let Some(disk) = options.disk.clone() {
@@ -236,14 +237,22 @@ impl Consensus {
         self.0.replica.batcher.propose(proposal, timeout).await
     }
 
-    /// After this, `reader` reflects every write that was answered, anywhere, before the call; other namespaces' readers
-    /// do after `Reads::wait_for_namespace`.
+    /// `read_barrier_in` for `default`.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Failure> {
+        self.read_barrier_in(DEFAULT_ID, timeout).await
+    }
+
+    /// After this, the namespace's reader reflects every write that was answered, anywhere, before the call.
     ///
     /// # Errors
     /// If leadership is not confirmed in time.
-    pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Failure> {
+    pub async fn read_barrier_in(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
-        self.0.reads.wait_for_barrier(timeout).await
+        self.0.reads.wait_for_barrier(timeout).await?;
+        self.0.reads.wait_for_namespace(namespace, timeout).await
     }
 
     /// Reads what is applied here, now and from now on.
@@ -332,7 +341,7 @@ impl Consensus {
         &self.0.replica.link
     }
 
-    pub(in crate::raft) fn raft(&self) -> &Core {
+    pub(in crate::raft) fn raft(&self) -> &crate::raft::snapshots::state_machine::Core {
         &self.0.replica.link.raft
     }
 
@@ -365,9 +374,11 @@ fn check_fit(log: &LogStore, machine: &Machines, from_leader: bool) -> Result<()
     Ok(())
 }
 
-async fn report_recovery(raft: Core, recovered: watch::Sender<bool>) {
+async fn report_recovery(link: Arc<Link>, recovered: watch::Sender<bool>) {
     // An error means that Raft has ended, and then this member never becomes ready.
-    if raft.wait_for_recovery(None).await.is_ok() {
+    if link.raft.wait_for_recovery(None).await.is_ok() {
+        // Raft counts a long command as applied when it starts, but stale reads must not go back to before it.
+        link.applier.all_back().await;
         recovered.send_replace(true);
     }
     recovered.closed().await;

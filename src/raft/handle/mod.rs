@@ -1,7 +1,6 @@
 //! The handle on one member's consensus. `replica` is the shared core, each topic is a type of its own on top of it,
 //! `consensus` starts them all, and `peers` passes them the requests of other members.
 
-mod compat;
 pub(super) mod consensus;
 pub(super) mod integrity;
 pub(super) mod leadership;

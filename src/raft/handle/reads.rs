@@ -73,7 +73,7 @@ impl Reads {
     }
 
     /// A read barrier that also proves that this member has led at some time since the call. It is never forwarded, so
-    /// it suits decisions that rest on the leader's own clock.
+    /// it suits decisions that rest on the leader's own clock. It does not wait for a namespace that is behind.
     ///
     /// # Errors
     /// If this member does not lead.
@@ -104,16 +104,20 @@ impl Reads {
         }
     }
 
+    /// Whether a namespace is applying a long command, which its reader may not show yet.
+    pub(crate) fn is_behind(&self, namespace: NamespaceId) -> bool {
+        self.replica.link.applier.is_away(namespace)
+    }
+
     /// Waits until a namespace has applied everything that this member has. It may lag while it runs a long command.
     ///
     /// # Errors
     /// `Timeout`.
     pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
-        let applier = &self.replica.link.applier;
-        if !applier.is_away(namespace) {
+        if !self.is_behind(namespace) {
             return Ok(());
         }
-        let back = tokio::time::timeout(timeout, applier.back(namespace)).await;
+        let back = tokio::time::timeout(timeout, self.replica.link.applier.back(namespace)).await;
         back.map_err(|_| Failure::not_proposed(Why::Timeout))
     }
 

@@ -22,7 +22,7 @@ use crate::raft::protocol::types::{LogBatch, MemberId};
 use crate::raft::snapshots::seed::find_restores;
 use crate::raft::snapshots::staging::ASK_PAUSE;
 use crate::raft::snapshots::stored::Stored;
-use crate::raft::state::restored::Digest;
+use crate::raft::state::restored::{Digest, Wanted};
 use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
 use openraft::Snapshot;
@@ -80,7 +80,7 @@ impl Restores {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
         self.stage_locally(import, namespace).await?;
         let prepared = self.replica.link.applier.prepared.lock();
-        let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == (namespace, digest));
+        let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == Wanted { namespace, digest });
         // Another member may just have staged a different backup, which took its place.
         let (_, restored) = loaded.ok_or(Failure::not_proposed(Why::Overloaded))?;
         let machines = &restored.machine;
@@ -147,7 +147,7 @@ impl Restores {
             self.unstage_unless_logged(move |staged| *staged != digest).await;
         }
         snapshots.blocking(move || import.stage()).await?;
-        if let Err(fault) = snapshots.prepare(&applier, (namespace, digest)).await {
+        if let Err(fault) = snapshots.prepare(&applier, Wanted { namespace, digest }).await {
             snapshots.unstage_where(move |staged| *staged == digest).await;
             return Err(bad(fault));
         }

@@ -5,7 +5,6 @@
 //! doing and had that entry been purged behind a snapshot: a member started on it elects itself.
 
 use crate::machine::{LeasePolicy, Machines, Options};
-use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::entry;
@@ -108,13 +107,10 @@ pub(crate) fn replay_with_restores(
     options: &Options,
     machine: &mut Machines,
 ) -> Result<Option<u64>, Fault> {
-    while let Some(RestoreEntry { at, batch, wanted: (namespace, digest) }) = replay_until_restore(wal, machine)? {
-        let Some(file) = snapshots.read_staged(&digest)? else { return Ok(Some(at.index)) };
+    while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
+        let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
         let backup = Machines::restore_beside(&machine.reader(), options, file)?;
-        match namespace {
-            DEFAULT_ID => machine.succeed(backup, at, &batch)?,
-            _ => machine.succeed_one(namespace, backup, at, &batch)?,
-        };
+        machine.apply_restore(wanted.only(), backup, at, &batch)?;
     }
     Ok(None)
 }
@@ -169,7 +165,7 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
             if restores(&batch).is_some() {
                 return Ok(Replayed::Restores);
             }
-            drop(machine.apply(at, &batch)?);
+            drop(machine.apply_entry(at, &batch)?);
         }
     }
     Ok(Replayed::Applied)
@@ -205,7 +201,7 @@ pub(crate) fn find_restores(log: &LogStore) -> Result<Vec<Digest>, Fault> {
     let mut digests = Vec::new();
     while next < end {
         let entries = log.logged(next, end, limits::LOG_CACHE_BYTES)?;
-        digests.extend(entries.iter().filter_map(|logged| Some(RestoreEntry::parse(&logged.bytes)?.wanted.1)));
+        digests.extend(entries.iter().filter_map(|logged| Some(RestoreEntry::parse(&logged.bytes)?.wanted.digest)));
         next = entries.last().ok_or_else(|| Fault::Invariant(format!("entry {next} has left the log")))?.index + 1;
     }
     Ok(digests)

@@ -19,7 +19,7 @@ impl Snapshots {
         }
         let (this, applier) = (self.clone(), applier.clone());
         self.blocking(move || {
-            let (namespace, digest) = wanted;
+            let Wanted { namespace, digest } = wanted;
             let Some(reader) = this.store().read_staged(&digest)? else { return Ok(false) };
             let restored = match namespace {
                 DEFAULT_ID => this.load(reader, this.new_store()?)?,
@@ -38,7 +38,7 @@ impl Snapshots {
         wanted: Wanted,
     ) -> Result<(), Fault> {
         while !self.prepare(applier, wanted).await? {
-            self.staging().wanted.send_replace(Some(wanted.1));
+            self.staging().wanted.send_replace(Some(wanted.digest));
             tokio::time::sleep(ASK_PAUSE).await;
         }
         self.staging().wanted.send_replace(None);

@@ -6,9 +6,8 @@
 //! know what a command means.
 
 use crate::env::{Clock, unhurried};
-use crate::machine::{AppliedAll, Away, Elsewhere, LeaseChange, Machine, Machines, Reader, Readers, concerns};
-use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Op, Revision, RevisionEvents, codec, limits};
+use crate::machine::{AppliedEntry, Away, Changes, Machine, Machines, Reader, Readers, concerns};
+use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Op, Revision, codec, limits};
 use crate::raft::log::flushed::Flushed;
 use crate::raft::log::store::io_error;
 use crate::raft::protocol::types::Outcomes;
@@ -29,29 +28,28 @@ use tokio::sync::watch;
 /// From here on, applying is taken to wait.
 const PENDING_BYTES_CROWDED: u64 = limits::WRITE_BEHIND_BYTES_MAX as u64 / 2;
 
-/// What is told of changes: the watch hub.
+/// Hears what apply has changed: the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
-    /// The events of newly applied revisions, in order; they can be read before this is called.
-    fn publish(&self, revisions: &[RevisionEvents]);
-    /// What became of leases, in order, before anyone is answered.
-    fn leases(&self, changes: &[LeaseChange]);
-    /// The store was replaced by a snapshot at `revision`: there are no events up to it.
-    fn reset(&self, revision: Revision);
-    /// What a log entry did in another namespace than the default one, of which the others tell: as `publish` and
-    /// `leases`.
-    fn elsewhere(&self, told: &Elsewhere);
-    /// Other namespaces have ended, or their states were replaced.
-    fn follow(&self, readers: &Readers);
-    /// One namespace was deleted, and nothing happened to the others.
+    /// Called in log order, once the changes can be read and before any proposer is answered. Implement this method:
+    /// its default only calls the deprecated ones.
+    fn notify(&self, changes: &Changes) {
+        crate::compat::notify_as_released(self, changes);
+    }
+
+    /// Called when a namespace no longer exists. `readers` has those that remain.
+    #[expect(deprecated, reason = "the default serves implementations from before this method")]
     fn remove_namespace(&self, _namespace: NamespaceId, readers: &Readers) {
         self.follow(readers);
     }
+
+    crate::compat::released_publisher_methods!();
 }
 
 /// How far this member has applied.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Progress {
     pub applied: Option<LogPosition>,
+    /// The revision of `default`. It lags behind `applied` while that namespace applies a long command.
     pub revision: Revision,
     /// Log time of the newest applied batch.
     pub now_ms: u64,
@@ -67,15 +65,15 @@ impl Progress {
 /// What came of trying to apply an entry.
 pub(crate) enum Step {
     Done(Outcomes),
-    /// It is to wait.
+    /// The entry is beyond the limit that a repair has set.
     Wait,
-    /// It is to wait until the namespace that is away is back.
+    /// The entry must wait until the namespace that is away is back.
     WaitForBack,
-    /// It takes long, and concerns one namespace, which is to apply it apart.
+    /// The entry is a long command, to be applied on another thread.
     Away(Box<Away>),
-    /// It needs this backup, loaded.
+    /// This backup must be loaded first.
     Load(Wanted),
-    /// It has put this backup in the place of the state.
+    /// The entry has restored this backup.
     Restored(Digest, Outcomes),
 }
 
@@ -85,8 +83,8 @@ pub(crate) struct Applier {
     readers: Readers,
     /// The namespace that applies a long command apart.
     away: watch::Sender<Option<NamespaceId>>,
-    /// Of namespaces that have ended: to drop them takes a while.
-    ended: Mutex<Vec<Machine>>,
+    /// Stores that were deleted or replaced. Dropping them takes a while, so the trimmer does it.
+    retired: Mutex<Vec<Machine>>,
     pub(crate) progress: watch::Sender<Progress>,
     tail: Arc<Tail>,
     marks: Marks,
@@ -126,15 +124,15 @@ impl Applier {
         let Restored { machine, store } = restored;
         let ApplierOptions { flushed, tail, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
-        let progress = progress_of(&machine);
-        publisher.reset(progress.revision);
+        let progress = measure_progress(&machine, &readers);
+        notify_replaced(&*publisher, &readers);
         let marks = Marks::default();
         marks.begin(machine.applied(), machine.state_hash());
         Self {
             machine: Mutex::new(machine),
             readers,
             away: watch::Sender::new(None),
-            ended: Mutex::default(),
+            retired: Mutex::default(),
             progress: watch::Sender::new(progress),
             tail,
             marks,
@@ -173,10 +171,9 @@ impl Applier {
         &self.readers
     }
 
-    /// Drops what is left of namespaces that have ended.
-    pub(crate) fn bury(&self) {
-        let ended = std::mem::take(&mut *self.ended.lock());
-        drop(ended);
+    pub(crate) fn drop_retired(&self) {
+        let retired = std::mem::take(&mut *self.retired.lock());
+        drop(retired);
     }
 
     pub(crate) fn progress(&self) -> Progress {
@@ -250,18 +247,18 @@ impl Applier {
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         let outcomes = std::mem::take(&mut back.outcomes);
-        // Before anything else is applied to it.
-        self.publisher.elsewhere(&back.told);
+        // Watchers must hear of it before anything else is applied to that store.
+        self.publisher.notify(&back.told);
         let mut machine = self.machine.lock();
-        let told = machine.take_back(back);
+        let changes = machine.take_back(back);
+        self.update_progress(&machine);
         self.away.send_replace(None);
         if let Some(at) = machine.applied() {
             self.mark(at, &machine);
         }
+        // Dropping many events takes a while, so the lock goes first.
         drop(machine);
-        drop(told);
-        // For who waits for a revision of it.
-        self.progress.send_modify(|_| {});
+        drop(changes);
         Ok(Outcomes(outcomes))
     }
 
@@ -289,14 +286,13 @@ impl Applier {
     fn replace_locked(&self, mut current: MutexGuard<'_, Machines>, restored: Restored) {
         let Restored { machine, store } = restored;
         self.store.store(store);
+        let former = self.readers.ids();
         current.install(machine);
         self.marks.begin(current.applied(), current.state_hash());
-        let progress = progress_of(&current);
-        self.publisher.reset(progress.revision);
-        self.publisher.follow(&self.readers);
-        drop(current);
+        notify_replaced(&*self.publisher, &self.readers);
+        former.into_iter().for_each(|id| self.notify_if_deleted(id));
         self.tail.forget();
-        self.progress.send_replace(progress);
+        self.update_progress(&current);
     }
 
     /// Ends the process, as far as the handler does; the error stops Raft in any case.
@@ -314,7 +310,7 @@ impl Applier {
     }
 
     pub(crate) fn forget_prepared(&self, digest: &Digest) {
-        self.prepared.lock().take_if(|((_, prepared), _)| prepared == digest);
+        self.prepared.lock().take_if(|(prepared, _)| prepared.digest == *digest);
     }
 
     fn apply_restore(&self, at: LogPosition, batch: &Batch, wanted: Wanted) -> Result<Step, Fault> {
@@ -327,30 +323,18 @@ impl Applier {
         }
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::Load(wanted)) };
-        if wanted.0 != DEFAULT_ID {
-            let AppliedAll { applied, elsewhere, ended } = current.succeed_one(wanted.0, machine, at, batch)?;
-            self.marks.note(at, current.state_hash());
-            drop(current);
-            self.note_ended(ended);
-            elsewhere.iter().for_each(|told| self.publisher.elsewhere(told));
-            self.progress.send_modify(|progress| progress.applied = Some(at));
-            tracing::info!(namespace = wanted.0, "a backup has taken the place of a namespace");
-            return Ok(Step::Restored(wanted.1, Outcomes(applied.outcomes)));
+        let only = wanted.only();
+        let mut applied = current.apply_restore(only, machine, at, batch)?;
+        self.mark(at, &current);
+        if let Some(namespace) = only {
+            tracing::info!(namespace, "a backup has taken the place of a namespace");
+        } else {
+            self.store.store(store);
+            self.tail.forget();
+            tracing::info!(revision = self.reader().view().revision(), "a backup has taken the place of the state");
         }
-        let AppliedAll { applied, elsewhere, ended } = current.succeed(machine, at, batch)?;
-        self.store.store(store);
-        self.marks.note(at, current.state_hash());
-        self.publisher.leases(&applied.leases);
-        self.publisher.reset(applied.revision);
-        elsewhere.iter().for_each(|told| self.publisher.elsewhere(told));
-        self.note_ended(ended);
-        self.publisher.follow(&self.readers);
-        let progress = progress_of(&current);
-        drop(current);
-        self.tail.forget();
-        self.progress.send_replace(progress);
-        tracing::info!(revision = applied.revision, "a backup has taken the place of the state");
-        Ok(Step::Restored(wanted.1, Outcomes(applied.outcomes)))
+        self.publish(current, &mut applied);
+        Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)))
     }
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {
@@ -383,45 +367,41 @@ impl Applier {
             if away.is_some() {
                 return Ok(Step::WaitForBack);
             }
-            if let Some(away) = machine.send_away(at, batch)? {
+            if let Some(away) = machine.detach(at, batch)? {
                 self.away.send_replace(Some(away.namespace()));
-                drop(machine);
-                let revision = self.progress.borrow().revision;
-                self.note_applied(at, batch, (bytes, revision));
+                self.tail.grow(bytes);
+                self.update_progress(&machine);
                 return Ok(Step::Away(Box::new(away)));
             }
         }
-        let AppliedAll { applied, elsewhere, ended } = machine.apply(at, batch)?;
+        let mut applied = machine.apply_entry(at, batch)?;
         self.mark(at, &machine);
-        drop(machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
-        if !applied.leases.is_empty() {
-            self.publisher.leases(&applied.leases);
-        }
-        if !applied.events.is_empty() {
-            self.publisher.publish(&applied.events);
-        }
-        elsewhere.iter().for_each(|told| self.publisher.elsewhere(told));
-        if !ended.is_empty() {
-            ended.iter().for_each(|(id, _)| self.publisher.remove_namespace(*id, &self.readers));
-            self.note_ended(ended);
-        }
-        self.note_applied(at, batch, (bytes, applied.revision));
+        self.tail.grow(bytes);
+        self.publish(machine, &mut applied);
         Ok(Step::Done(Outcomes(applied.outcomes)))
     }
 
-    fn note_applied(&self, at: LogPosition, batch: &Batch, (bytes, revision): (usize, Revision)) {
-        self.tail.grow(bytes);
-        self.progress.send_modify(|progress| {
-            progress.applied = Some(at);
-            progress.revision = revision;
-            progress.now_ms = progress.now_ms.max(batch.proposed_at_ms);
-        });
+    /// Tells watchers, the lessor and waiting reads about an applied entry, and then unlocks the machine.
+    fn publish(&self, machine: MutexGuard<'_, Machines>, applied: &mut AppliedEntry) {
+        applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
+        for (namespace, store) in applied.retired.drain(..) {
+            self.notify_if_deleted(namespace);
+            self.retired.lock().push(store);
+        }
+        self.update_progress(&machine);
     }
 
-    fn note_ended(&self, ended: Vec<(NamespaceId, Machine)>) {
-        self.ended.lock().extend(ended.into_iter().map(|(_, machine)| machine));
+    fn notify_if_deleted(&self, namespace: NamespaceId) {
+        if !self.readers.contains(namespace) {
+            self.publisher.remove_namespace(namespace, &self.readers);
+        }
+    }
+
+    /// Called with the machine locked, because a namespace that comes back reports from another thread.
+    fn update_progress(&self, machine: &Machines) {
+        self.progress.send_replace(measure_progress(machine, &self.readers));
     }
 
     pub(crate) fn note(&self, at: LogPosition, membership: Option<Vec<u8>>) -> Result<Step, Fault> {
@@ -431,8 +411,7 @@ impl Applier {
         }
         machine.note(at, membership.map(Into::into))?;
         self.mark(at, &machine);
-        drop(machine);
-        self.progress.send_modify(|progress| progress.applied = Some(at));
+        self.update_progress(&machine);
         Ok(Step::Done(Outcomes::default()))
     }
 }
@@ -452,7 +431,12 @@ fn flip(batch: &mut Batch) {
     }
 }
 
-fn progress_of(machine: &Machines) -> Progress {
-    let view = machine.reader().view();
-    Progress { applied: machine.applied(), revision: view.revision(), now_ms: view.now_ms() }
+fn measure_progress(machine: &Machines, readers: &Readers) -> Progress {
+    Progress { applied: machine.applied(), revision: readers.root().view().revision(), now_ms: machine.now_ms() }
+}
+
+fn notify_replaced(publisher: &dyn Publisher, readers: &Readers) {
+    for (namespace, reader) in readers.all().iter() {
+        publisher.notify(&Changes { replaced_at: Some(reader.view().revision()), ..Changes::none(*namespace) });
+    }
 }

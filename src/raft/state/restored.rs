@@ -10,8 +10,20 @@ use std::sync::Arc;
 /// Of a staged backup's file.
 pub(crate) type Digest = [u8; 32];
 
-/// A backup, and the namespace whose place it is to take; all of them go with the default one.
-pub(crate) type Wanted = (NamespaceId, Digest);
+/// A staged backup, and where it is to be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    /// `default` stands for all namespaces.
+    pub(crate) namespace: NamespaceId,
+    pub(crate) digest: Digest,
+}
+
+impl Wanted {
+    /// The namespace to restore, unless all are restored.
+    pub(crate) fn only(self) -> Option<NamespaceId> {
+        (self.namespace != DEFAULT_ID).then_some(self.namespace)
+    }
+}
 
 /// Makes an empty block store over a fresh engine.
 pub type NewStore = Arc<dyn Fn() -> Result<Arc<BlockStore>, Fault> + Send + Sync>;
@@ -34,14 +46,9 @@ pub(crate) fn restores(batch: &Batch) -> Option<Wanted> {
     if !rest.is_empty() && LeasePolicy::from_batch(batch) != LeasePolicy::Keep {
         return None;
     }
-    match command {
-        Command::Restore { digest } => Some((DEFAULT_ID, *digest)),
-        Command::In { namespace, command } => match **command {
-            Command::Restore { digest } => Some((*namespace, digest)),
-            _ => None,
-        },
-        _ => None,
-    }
+    let inner = if let Command::In { command, .. } = command { command } else { command };
+    let Command::Restore { digest } = *inner else { return None };
+    Some(Wanted { namespace: command.namespace(), digest })
 }
 
 /// A machine beside the present one.

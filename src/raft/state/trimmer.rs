@@ -32,7 +32,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
         let step = {
             let (applier, clock) = (applier.clone(), clock.clone());
             move || {
-                applier.bury();
+                applier.drop_retired();
                 let (namespace, step) =
                     next_step(applier.readers(), after, budget).map_err(|fault| applier.fail(fault))?;
                 let mut held = Duration::ZERO;

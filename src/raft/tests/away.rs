@@ -1,7 +1,8 @@
 //! A command of one namespace that takes long: others do not wait for it, and its own wait until it is applied.
 
 use super::*;
-use crate::machine::{Elsewhere, LeaseChange, Readers};
+use crate::machine::Changes;
+use crate::model::namespace::DEFAULT_ID;
 use crate::model::{KeyRange, NamespaceCommand, NamespaceId, NamespaceLimits, limits};
 use futures_util::FutureExt;
 use tokio::sync::watch;
@@ -13,13 +14,8 @@ const KEYS: usize = 10_000;
 struct Gate(watch::Sender<bool>);
 
 impl Publisher for Gate {
-    fn leases(&self, _: &[LeaseChange]) {}
-    fn publish(&self, _: &[RevisionEvents]) {}
-    fn reset(&self, _: Revision) {}
-    fn follow(&self, _: &Readers) {}
-
-    fn elsewhere(&self, told: &Elsewhere) {
-        if told.events.iter().any(|revision| revision.events.len() >= KEYS) {
+    fn notify(&self, changes: &Changes) {
+        if changes.events.iter().any(|revision| revision.events.len() >= KEYS) {
             while !*self.0.borrow() {
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -48,14 +44,24 @@ async fn create(node: &Node, name: &str) -> NamespaceId {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn others_go_on_beside_what_takes_long_in_one_namespace() {
+    others_go_on_beside(1, DEFAULT_ID).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn others_go_on_beside_what_takes_long_in_default() {
+    others_go_on_beside(DEFAULT_ID, 1).await;
+}
+
+async fn others_go_on_beside(busy: NamespaceId, other: NamespaceId) {
     let (disk, gate) = (SimDisk::new(), Arc::new(Gate(watch::Sender::new(false))));
     let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
     let node = Node::start_with(&disk, options(), (Arc::new(NoPeers), gate.clone()), open).await.unwrap();
-    node.consensus.bootstrap([(1, member(1))].into()).await.unwrap();
+    node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
     let level = system(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });
     node.consensus.propose(&level, LONG).await.unwrap();
-    let (busy, quiet) = (create(&node, "busy").await, create(&node, "quiet").await);
+    let (first, quiet) = (create(&node, "first").await, create(&node, "quiet").await);
+    assert_eq!(first, 1);
     for first in (0..KEYS).step_by(limits::TXN_OPS_MAX) {
         let puts = (first..KEYS.min(first + limits::TXN_OPS_MAX)).map(|at| match put(&format!("k{at}"), "v").command {
             Command::Txn(mut txn) => txn.success.remove(0),
@@ -73,13 +79,13 @@ async fn others_go_on_beside_what_takes_long_in_one_namespace() {
     eventually("it is applied apart", is_away).await;
     for key in ["a", "b"] {
         node.consensus.propose(&within(quiet, key), LONG).await.unwrap();
-        node.put(key, "v").await.unwrap();
+        node.consensus.propose(&within(other, key), LONG).await.unwrap();
     }
-    assert!(node.consensus.back(quiet, LONG).now_or_never().is_some());
+    assert!(node.consensus.reads().wait_for_namespace(quiet, LONG).now_or_never().is_some());
     let own = within(busy, "after");
     let mut own = Box::pin(node.consensus.propose(&own, LONG));
-    let mut read = Box::pin(node.consensus.back(busy, LONG));
-    let mut snapshot = Box::pin(node.consensus.trigger_snapshot(LONG));
+    let mut read = Box::pin(node.consensus.reads().wait_for_namespace(busy, LONG));
+    let mut snapshot = Box::pin(node.consensus.storage().write_snapshot(LONG));
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(own.as_mut().now_or_never().is_none() && read.as_mut().now_or_never().is_none());
     assert!(snapshot.as_mut().now_or_never().is_none() && is_away());

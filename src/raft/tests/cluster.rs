@@ -93,7 +93,7 @@ impl Transport for Wire {
             }
             let member = wire.net.reach(wire.from, peer.id)?;
             wire.net.passes(Way::Question { from: wire.from, to: peer.id }).await;
-            let answer = member.answer(request).await;
+            let answer = member.responder().answer(request).await;
             wire.net.passes(Way::Answer { from: peer.id, to: wire.from }).await;
             answer
         })
@@ -117,7 +117,7 @@ impl Transport for Wire {
                     there.net.reach(there.from, peer.id).is_ok()
                 }
             });
-            let answers = member.answer_stream(lane, requests.boxed());
+            let answers = member.responder().answer_stream(lane, requests.boxed());
             let back = answers.then(move |answer| {
                 let wire = wire.clone();
                 async move {
@@ -210,7 +210,7 @@ impl Cluster {
             disks.insert(id, disk);
         }
         let first = &nodes[&1].consensus;
-        first.bootstrap([(1, member(1))].into()).await.unwrap();
+        first.membership().bootstrap([(1, member(1))].into()).await.unwrap();
         assert!(first.wait_recovered(LONG).await);
         for id in 2..=3 {
             first.raft().add_learner(id, member(id), true).await.unwrap();
@@ -280,7 +280,7 @@ async fn a_member_left_behind_is_brought_up_by_a_snapshot() {
         for i in 0..20 {
             first.put(&format!("r{round}-{i}"), "v").await.unwrap();
         }
-        first.consensus.trigger_snapshot(LONG).await.unwrap();
+        first.consensus.storage().write_snapshot(LONG).await.unwrap();
     }
     eventually("the log is purged", || first.consensus.state().purged.is_some()).await;
     cluster.net.cut.lock().clear();
@@ -309,7 +309,7 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     let first = &cluster.nodes[&1];
     for key in ["a", "b"] {
         first.put(key, "v").await.unwrap();
-        first.consensus.trigger_snapshot(LONG).await.unwrap();
+        first.consensus.storage().write_snapshot(LONG).await.unwrap();
     }
     eventually("the log is purged", || first.consensus.state().purged.is_some()).await;
     let long = "v".repeat(16 << 10);
@@ -325,7 +325,7 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     let mut newest = None;
     for key in ["c", "d"] {
         first.put(key, "v").await.unwrap();
-        newest = Some(first.consensus.trigger_snapshot(LONG).await.unwrap().index);
+        newest = Some(first.consensus.storage().write_snapshot(LONG).await.unwrap().index);
     }
     eventually("the log is purged", || first.consensus.state().purged > last).await;
     first.put("e", "v").await.unwrap();
@@ -481,7 +481,7 @@ async fn a_transfer_that_is_not_taken_is_taken_back() {
     }
     *cluster.net.lost_offers.lock() = usize::MAX;
     let term = first.consensus.state().term;
-    let moved = first.consensus.change(Change::Lead { to: Some(3) }, LONG).await;
+    let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     let refused = matches!(moved, Err(Failure::Unavailable { why: Why::Timeout, outcome: Known::NotProposed }));
     assert!(refused, "{moved:?}");
     let written = first.consensus.propose(&put("after", "v"), Duration::from_secs(10)).await;
@@ -499,7 +499,7 @@ async fn an_offer_that_was_lost_is_made_again() {
     first.put("before", "v").await.unwrap();
     // One message goes to each of the others, of which one is told that it is not meant.
     *cluster.net.lost_offers.lock() = 2;
-    let moved = first.consensus.change(Change::Lead { to: Some(3) }, LONG).await;
+    let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     assert!(moved.is_ok(), "{moved:?}");
     assert_eq!(*cluster.net.lost_offers.lock(), 0);
     assert_eq!(cluster.leader_among(&[3]).await, 3);
@@ -518,15 +518,15 @@ async fn the_lead_is_offered_to_nobody_who_would_not_take_it() {
     };
     // One cannot be reached, the other wants to go itself.
     cluster.net.cut.lock().insert(2);
-    cluster.nodes[&3].consensus.leave().await;
-    first.consensus.hand_over().await;
+    cluster.nodes[&3].consensus.leader().resign().await;
+    first.consensus.leader().transfer().await;
     assert!(leads_on());
-    let moved = first.consensus.change(Change::Lead { to: Some(2) }, LONG).await;
+    let moved = first.consensus.membership().change(Change::Lead { to: Some(2) }, LONG).await;
     assert!(matches!(moved, Err(Failure::Unavailable { why: Why::Timeout, .. })), "{moved:?}");
     assert!(leads_on());
     first.put("after", "v").await.unwrap();
     cluster.net.cut.lock().clear();
-    first.consensus.hand_over().await;
+    first.consensus.leader().transfer().await;
     assert_eq!(cluster.leader_among(&[2]).await, 2);
     cluster.stop().await;
 }
@@ -536,7 +536,7 @@ async fn a_member_is_forsaken_once_no_leader_is_known() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    let mut forsaken = Box::pin(first.consensus.forsaken());
+    let mut forsaken = Box::pin(first.consensus.leader().wait_until_leaderless());
     let patience = first.consensus.options().election_max;
     assert!(tokio::time::timeout(patience * 3, &mut forsaken).await.is_err(), "it leads");
     cluster.net.cut.lock().extend([2, 3]);
@@ -554,7 +554,7 @@ async fn the_lead_is_handed_to_a_voter_that_is_heard() {
     eventually("both have it", || (2..=3).all(|id| cluster.nodes[&id].get("before").is_some())).await;
     cluster.net.cut.lock().insert(3);
     eventually("its silence is noticed", || first.consensus.link().heirs() == [2]).await;
-    first.consensus.hand_over().await;
+    first.consensus.leader().transfer().await;
     eventually("it leads no more", || !first.consensus.state().is_leader).await;
     assert_eq!(cluster.leader_among(&[2]).await, 2);
     first.put("after", "v").await.unwrap();

@@ -33,7 +33,10 @@ async fn rebuilt(consensus: Consensus) {
             }
             let barrier = consensus.read_barrier(LONG).await;
             // It may have been confirmed between the two looks.
-            assert!(refused(barrier) || consensus.standing() == Standing::Sound, "a wrong state was served");
+            assert!(
+                refused(barrier) || consensus.integrity().standing() == Standing::Sound,
+                "a wrong state was served"
+            );
             standing.changed().await.unwrap();
         }
     };
@@ -57,7 +60,7 @@ async fn a_follower_with_a_flipped_byte_takes_the_others_state() {
         cluster.nodes[&1].put("k", "flip").await.unwrap();
         eventually("the wrong value is there", || third.get("k").as_deref() == Some("glip")).await;
         // What it wrote of its wrong state must not be what it starts from later.
-        third.consensus.trigger_snapshot(LONG).await.unwrap();
+        third.consensus.storage().write_snapshot(LONG).await.unwrap();
     });
     assert_eq!(third.get("k").as_deref(), Some("flip"));
     cluster.nodes[&1].put("after", "v").await.unwrap();
@@ -90,14 +93,14 @@ async fn without_a_majority_writes_are_refused_until_there_is_one() {
     cluster.net.cut.lock().insert(3);
     first.put("k", "flip").await.unwrap();
     eventually("both know that they differ", || {
-        [1, 2].iter().all(|id| cluster.nodes[id].consensus.standing() == Standing::Undecided)
+        [1, 2].iter().all(|id| cluster.nodes[id].consensus.integrity().standing() == Standing::Undecided)
     })
     .await;
     assert!(refused(first.put("refused", "v").await.map(drop)));
     assert!(refused(cluster.nodes[&2].put("refused", "v").await.map(drop)));
     first.consensus.read_barrier(LONG).await.unwrap();
     tokio::join!(rebuilt(cluster.nodes[&2].consensus.clone()), async { cluster.net.cut.lock().clear() });
-    eventually("the majority writes again", || first.consensus.standing() == Standing::Sound).await;
+    eventually("the majority writes again", || first.consensus.integrity().standing() == Standing::Sound).await;
     first.put("after", "v").await.unwrap();
     assert!(first.get("refused").is_none());
     assert_eq!(cluster.nodes[&2].get("k").as_deref(), Some("flip"), "called right without having been replaced");
@@ -114,7 +117,7 @@ async fn members_that_agree_are_left_alone() {
     let index = cluster.nodes[&1].consensus.state().applied.unwrap();
     let agreed = |id: &MemberId| cluster.nodes[id].consensus.link().agreement.known().agreed >= index;
     eventually("all are told that they agree", || [1, 2, 3].iter().all(agreed)).await;
-    assert!(cluster.nodes.values().all(|node| node.consensus.standing() == Standing::Sound));
+    assert!(cluster.nodes.values().all(|node| node.consensus.integrity().standing() == Standing::Sound));
     cluster.stop().await;
 }
 
@@ -128,7 +131,7 @@ async fn a_doubt_outlives_a_restart() {
     let node = Node::restart(&disk).await;
     assert!(refused(node.consensus.read_barrier(LONG).await));
     // Who is the only voter is the majority.
-    eventually("it is confirmed", || node.consensus.standing() == Standing::Sound).await;
+    eventually("it is confirmed", || node.consensus.integrity().standing() == Standing::Sound).await;
     node.put("after", "v").await.unwrap();
     eventually("and that is noted", || {
         !SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap().is_suspect().unwrap()
@@ -146,7 +149,7 @@ async fn a_snapshot_that_broke_off_is_sent_on_from_there() {
     for i in 0..200 {
         first.put(&format!("k{i}"), &value).await.unwrap();
     }
-    first.consensus.trigger_snapshot(LONG).await.unwrap();
+    first.consensus.storage().write_snapshot(LONG).await.unwrap();
     let snapshot = first.consensus.snapshots().current().unwrap();
     let (digest, bytes) = snapshot.snapshot.digest().unwrap();
     let vote = first.consensus.raft().metrics().borrow_watched().vote;
@@ -157,7 +160,7 @@ async fn a_snapshot_that_broke_off_is_sent_on_from_there() {
     let third = cluster.nodes[&3].consensus.clone();
     let send = |pieces: Vec<Bytes>| {
         let requests = stream::iter(std::iter::once(head.clone()).chain(pieces)).boxed();
-        third.answer_stream(Lane::Snapshot, requests).collect::<Vec<_>>()
+        third.responder().answer_stream(Lane::Snapshot, requests).collect::<Vec<_>>()
     };
     let offset =
         |answer: &Result<Bytes, TransportError>| -> u64 { codec::decode("offset", answer.as_ref().unwrap()).unwrap() };

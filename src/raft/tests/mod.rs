@@ -10,9 +10,7 @@ mod single;
 use super::*;
 use crate::env::{SystemClock, TaskSet};
 use crate::machine::{self, Outcome};
-use crate::model::{
-    Caller, Command, Failure, Fault, LeaseChoice, Op, OpReply, Proposal, PutOp, Reply, Revision, RevisionEvents, Txn,
-};
+use crate::model::{Caller, Command, Failure, Fault, LeaseChoice, Op, OpReply, Proposal, PutOp, Reply, Txn};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::memory::MemoryEngine;
 use crate::storage::simdisk::SimDisk;
@@ -31,11 +29,7 @@ pub(crate) const LONG: Duration = Duration::from_secs(30);
 struct Unwatched;
 
 impl Publisher for Unwatched {
-    fn leases(&self, _: &[crate::machine::LeaseChange]) {}
-    fn publish(&self, _: &[RevisionEvents]) {}
-    fn reset(&self, _: Revision) {}
-    fn elsewhere(&self, _: &crate::machine::Elsewhere) {}
-    fn follow(&self, _: &crate::machine::Readers) {}
+    fn notify(&self, _: &crate::machine::Changes) {}
 }
 
 fn new_store() -> NewStore {
@@ -101,7 +95,7 @@ impl Node {
     /// A new cluster of one, ready to serve.
     async fn bootstrap(disk: &SimDisk) -> Self {
         let node = Self::start(disk, options()).await.unwrap();
-        node.consensus.bootstrap([(1, member(1))].into()).await.unwrap();
+        node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
         assert!(node.consensus.wait_recovered(LONG).await);
         node
     }

@@ -11,13 +11,13 @@ use std::path::Path;
 async fn what_was_written_is_there_after_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    let revision_before = node.consensus.applied().borrow().revision;
+    let revision_before = node.consensus.reads().watch_applied().borrow().revision;
     for i in 0..20 {
         let outcome = node.put(&format!("k{i}"), &format!("v{i}")).await.unwrap();
         assert_eq!(key_of(&outcome), format!("k{i}"));
     }
     node.consensus.read_barrier(LONG).await.unwrap();
-    let revision = node.consensus.applied().borrow().revision;
+    let revision = node.consensus.reads().watch_applied().borrow().revision;
     assert_eq!(revision, revision_before + 20);
     node.stop().await;
 
@@ -28,8 +28,8 @@ async fn what_was_written_is_there_after_a_restart() {
     let state = node.consensus.state();
     assert!(state.is_leader && state.recovered, "{state:?}");
     assert_eq!(state.millis_since_quorum_ack, Some(0));
-    assert_eq!(node.consensus.applied().borrow().revision, revision);
-    assert_eq!(node.consensus.members(), [(1, member(1))].into());
+    assert_eq!(node.consensus.reads().watch_applied().borrow().revision, revision);
+    assert_eq!(node.consensus.roster().list(), [(1, member(1))].into());
     node.stop().await;
 }
 
@@ -66,10 +66,10 @@ async fn nothing_is_served_before_recovery() {
 async fn a_cluster_begins_once() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    assert!(node.consensus.bootstrap([(1, member(1))].into()).await.is_err());
+    assert!(node.consensus.membership().bootstrap([(1, member(1))].into()).await.is_err());
     node.stop().await;
     let node = Node::restart(&disk).await;
-    assert!(node.consensus.bootstrap([(1, member(1))].into()).await.is_err());
+    assert!(node.consensus.membership().bootstrap([(1, member(1))].into()).await.is_err());
     node.stop().await;
 }
 
@@ -117,7 +117,7 @@ async fn fill(node: &Node, from: u32, to: u32) {
 }
 
 async fn snapshot(node: &Node) -> u64 {
-    node.consensus.trigger_snapshot(LONG).await.unwrap().index
+    node.consensus.storage().write_snapshot(LONG).await.unwrap().index
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -150,7 +150,7 @@ async fn a_growing_log_brings_snapshots_by_itself() {
     let disk = SimDisk::new();
     let options = Options { snapshot_log_bytes: 20_000, ..options() };
     let node = Node::start(&disk, options).await.unwrap();
-    node.consensus.bootstrap([(1, member(1))].into()).await.unwrap();
+    node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
     fill(&node, 0, 200).await;
     eventually("snapshots were taken and log purged", || node.consensus.state().purged.is_some()).await;
@@ -251,7 +251,7 @@ async fn a_snapshot_that_cannot_be_written_costs_only_a_warning() {
     fill(&node, 0, 10).await;
     // Enough for the log, which is preallocated, and for nothing more.
     disk.set_capacity(Some(0));
-    let failed = node.consensus.trigger_snapshot(Duration::from_millis(300)).await;
+    let failed = node.consensus.storage().write_snapshot(Duration::from_millis(300)).await;
     assert!(failed.is_err());
     fill(&node, 10, 15).await;
     disk.set_capacity(None);
@@ -271,7 +271,7 @@ async fn the_end_does_not_wait_for_a_snapshot() {
     let (snapshots, applier) = (node.consensus.snapshots(), &node.consensus.link().applier);
     let under_way = snapshots.builder(applier).unwrap().build_snapshot().await;
     assert!(under_way.is_ok(), "an error would end Raft: {under_way:?}");
-    let asked_for = node.consensus.trigger_snapshot(LONG).await;
+    let asked_for = node.consensus.storage().write_snapshot(LONG).await;
     let refused = matches!(asked_for, Err(Failure::Unavailable { why: Why::ShuttingDown, .. }));
     assert!(refused, "{asked_for:?}");
     node.stop().await;

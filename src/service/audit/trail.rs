@@ -149,8 +149,8 @@ impl Trail {
 
     /// Whom the store takes them for.
     pub fn identified(&self, caller: &Caller) {
-        if let Caller::User { name, .. } | Caller::External { name, .. } | Caller::Tenant { name, .. } = caller {
-            self.notes.lock().user = Some(name.clone());
+        if let Some(name) = caller.name() {
+            self.notes.lock().user = Some(name.to_owned());
         }
     }
 

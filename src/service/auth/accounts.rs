@@ -93,11 +93,7 @@ impl Accounts<'_> {
 
     /// Whether the caller is this user of this namespace.
     pub(crate) fn is_own(self, caller: &Caller, user: &str) -> bool {
-        match caller {
-            Caller::User { name, .. } => name == user && self.core.is_default(),
-            Caller::Tenant { name, .. } => name == user,
-            _ => false,
-        }
+        caller.account().is_some_and(|account| account.name == user && account.namespace == self.core.namespace.id)
     }
 
     /// Adds a user without roles. A user without a password cannot log in with one.
@@ -340,8 +336,8 @@ impl Accounts<'_> {
         }
         self.core.view().allows(&context.caller, &Need::Administer)?;
         let consensus = &self.core.parts().consensus;
-        let about = consensus.about_members(ABOUT).await;
-        for (id, member) in consensus.members() {
+        let about = consensus.roster().describe_all(ABOUT).await;
+        for (id, member) in consensus.roster().list() {
             let problem = match about.get(&id) {
                 None => "does not answer",
                 Some(about) if !is_since(&about.version, SINCE_RELEASE) => "is of a release without users",

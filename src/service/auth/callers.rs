@@ -85,7 +85,7 @@ impl Login<'_> {
             service.login().count_request()?;
             let home = home.and_then(|name| table.find_by_id(self.core.cluster_view().namespace(name)?).ok());
             let bearer = service.login().identify(shown, from, home.as_ref()).await?;
-            let home_id = if let Caller::Tenant { namespace, .. } = bearer.caller { Some(namespace) } else { None };
+            let home_id = bearer.caller.account().map(|account| account.namespace);
             let service = home.filter(|home| home_id == Some(home.core.namespace.id)).unwrap_or(service);
             return Ok((bearer, service));
         };
@@ -188,8 +188,8 @@ impl Login<'_> {
         let (Signed { own, provider }, now_ms) = (&self.service.auth().state.signed, self.core.parts().clock.wall_ms());
         if let Some(bearer) = own.as_ref().and_then(|own| own.bearer(token, now_ms)) {
             let bearer = bearer?;
-            if let Caller::User { name, .. } | Caller::Tenant { name, .. } = &bearer.caller
-                && self.core.view().credentials(name).is_none()
+            if let Some(account) = bearer.caller.account()
+                && self.core.view().credentials(account.name).is_none()
             {
                 self.core.barrier(&Context::system(AUTHENTICATE)).await?;
             }

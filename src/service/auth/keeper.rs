@@ -21,7 +21,7 @@ pub async fn run(service: Service) {
 
 /// Compares while batches are applied, so that streams need look only when something has changed.
 async fn tell(service: &Service) {
-    let mut applied = service.core.parts().consensus.applied();
+    let mut applied = service.core.parts().consensus.reads().watch_applied();
     loop {
         applied.mark_unchanged();
         let readers = service.core.parts().consensus.readers();

@@ -84,7 +84,7 @@ pub enum Admits {
     OperatorsHere,
 }
 
-/// What changes when somebody's rights may have: of the cluster, and how often in another namespace.
+/// Changes whenever somebody's rights may have: the cluster's status, and the count of changes in all namespaces.
 pub(super) type Rights = (AuthStatus, u64);
 
 /// Whether authentication is on, and the revision of users and roles.

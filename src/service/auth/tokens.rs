@@ -7,7 +7,9 @@ use super::jwt::Bearer;
 use super::password::random;
 use super::{AUTHENTICATE, refused};
 use crate::machine::{FEATURE_LEVEL_0_3, KeyInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
-use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, KeyId, NamespaceId, TokenHash, limits};
+use crate::model::{
+    Account, AuthCommand, AuthRefusal, Caller, Command, Failure, KeyId, NamespaceId, TokenHash, limits,
+};
 use crate::service::{Answer, Context, ReadOptions, Tokens, millis};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -198,16 +200,14 @@ impl Tokens<'_> {
 
     /// Has the keeper record that a user authenticated, unless that was recorded within the last hour.
     pub(super) fn note_login(self, caller: &Caller) {
-        let (Caller::User { name, auth_revision } | Caller::Tenant { name, auth_revision, .. }) = caller else {
-            return;
-        };
+        let Some(Account { name, auth_revision, .. }) = caller.account() else { return };
         let home = self.service.namespace_table().find_home(caller);
         if home.tokens().is_login_due(name)
-            && home.core.view().credentials(name).is_some_and(|user| user.since <= *auth_revision)
+            && home.core.view().credentials(name).is_some_and(|user| user.since <= auth_revision)
         {
             let mut logins = self.state.logins.lock();
             if logins.len() < limits::AUTH_RENEWALS_MAX {
-                logins.insert((home.core.namespace.id, name.clone()));
+                logins.insert((home.core.namespace.id, name.to_owned()));
             }
         }
     }

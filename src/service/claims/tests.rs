@@ -78,12 +78,12 @@ fn wait_at(service: Service, door: Door, of: &ClaimName) -> oneshot::Receiver<Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_on_a_member_left_behind_is_not_told_that_it_holds() {
-    left_behind(Door::Claims).await;
+    Box::pin(left_behind(Door::Claims)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nor_is_one_that_came_by_etcds_lock_service() {
-    left_behind(Door::Queues).await;
+    Box::pin(left_behind(Door::Queues)).await;
 }
 
 /// etcd's Jepsen report on locks: whoever has waited long looks at an old state, in which it is first in the queue
@@ -119,12 +119,12 @@ async fn left_behind(door: Door) {
 
 #[tokio::test]
 async fn a_claim_is_not_said_to_hold_by_what_was_learned_after_it_was_queued() {
-    learned_late(Door::Claims).await;
+    Box::pin(learned_late(Door::Claims)).await;
 }
 
 #[tokio::test]
 async fn nor_is_one_that_was_queued_by_etcds_lock_service() {
-    learned_late(Door::Queues).await;
+    Box::pin(learned_late(Door::Queues)).await;
 }
 
 /// A claim is queued behind another, and its member hears of that together with the other's end, long after both:

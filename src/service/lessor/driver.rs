@@ -39,7 +39,7 @@ const IDLE: Duration = Duration::from_secs(3600);
 
 /// Runs until stopped.
 pub async fn run(lessor: Arc<Lessor>, consensus: Consensus, metrics: Metrics, audit: Audit) {
-    let mut leading = consensus.leading();
+    let mut leading = consensus.leader().watch_term();
     let driver = Driver { lessor, consensus, metrics, audit };
     loop {
         let Some(term) = *leading.borrow_and_update() else {
@@ -125,19 +125,18 @@ impl Driver {
     /// A view of which the lessor has noted everything; `None` if the namespace has ended.
     async fn noted_view(&self, namespace: NamespaceId) -> Result<Option<View>, Failure> {
         if !mutant::is_active(Mutant::FormerLeaderExpires) {
-            self.consensus.leader_barrier(PATIENCE).await?;
+            self.consensus.reads().confirm_leadership(PATIENCE).await?;
         }
         let Some(reader) = self.consensus.readers().of(namespace) else { return Ok(None) };
         let view = reader.view();
-        // The default namespace's machine has the position of all.
-        let index = self.consensus.reader().view().applied().map_or(0, |at| at.index);
-        let mut applied = self.consensus.applied();
+        let index = view.applied().map_or(0, |at| at.index);
+        let mut applied = self.consensus.reads().watch_applied();
         match tokio::time::timeout(PATIENCE, applied.wait_for(|applied| applied.covers(index))).await {
             Ok(Ok(_)) => {}
             Ok(Err(_)) => return Err(Failure::not_proposed(Why::ShuttingDown)),
             Err(_) => return Err(Failure::not_proposed(Why::Timeout)),
         }
-        self.consensus.back(namespace, PATIENCE).await.map(|()| Some(view))
+        self.consensus.reads().wait_for_namespace(namespace, PATIENCE).await.map(|()| Some(view))
     }
 
     async fn end_due(&self, term: u64) -> Result<(), Failure> {

@@ -148,3 +148,18 @@ async fn lag_is_told_of_the_slowest() {
     drop(slow);
     assert_eq!(store.hub.lag().slowest_revisions, 0);
 }
+
+#[tokio::test]
+async fn lag_is_that_of_the_slowest_stream_in_any_namespace() {
+    let (default, other) = (roomy(), roomy());
+    let hubs = Hubs::new(default.hub.clone());
+    hubs.insert(1, other.hub.clone());
+    let _unread = [&default, &other].map(|store| store.watch(&[KeyRange::key("a")], None));
+    for (store, puts) in [(&default, 1), (&other, 3)] {
+        for _ in 0..puts {
+            store.put("a");
+        }
+        store.hub.match_all();
+    }
+    assert_eq!((default.hub.lag().slowest_revisions, hubs.lag().slowest_revisions), (1, 3));
+}

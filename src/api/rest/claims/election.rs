@@ -45,7 +45,7 @@ pub(crate) async fn watch_leader(call: &mut Call) -> Outcome {
     let wait = query.duration("wait")?.unwrap_or_default().min(Duration::from_millis(WAIT_MAX_MS));
     context.timeout += wait;
     let service = call.service.clone();
-    let answer = service.election_wait(&context, read_options(&query)?, (&of, known), wait).await?;
+    let answer = service.claim().wait_for_new_leader(&context, read_options(&query)?, &of, known, wait).await?;
     let leader = answer.body.holders().next().map(|leader| leader.token);
     let unchanged = given && leader.is_some() && leader == known;
     let mut answered = if unchanged {
@@ -80,7 +80,7 @@ pub(crate) async fn proclaim(call: &mut Call) -> Outcome {
         body
     };
     let value = checked_value(value)?;
-    let answer = call.service.election_proclaim(&context, (&of, lease), value, idempotency).await?;
+    let answer = call.service.claim().proclaim(&context, &of, lease, value, idempotency).await?;
     let mut json = Writer::with_capacity(256);
     encode::claim(&mut json, &answer.body);
     idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
@@ -114,7 +114,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
         read.min_revision = read.min_revision.max(seen);
     }
     let admission = call.admit_answer(0)?;
-    let answer = call.service.election_observe(&context, read, &of).await?;
+    let answer = call.service.claim().observe_election(&context, read, &of).await?;
     let (observer, request_id) = (Some(answer.body), call.request_id.clone());
     let telling = Telling { observer, begun: false, form, bookmarks, request_id };
     let lines = unfold(telling, |mut telling| async move {

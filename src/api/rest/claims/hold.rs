@@ -34,7 +34,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     }
     call.admission = None;
     let admission = call.admit_answer(0)?;
-    let answer = call.service.claim_hold(&context, request, wait).await?;
+    let answer = call.service.claim().hold(&context, request, wait).await?;
     let hold = match answer.body {
         Ok(hold) => hold,
         Err(Acquired::Refused { holder, waiting, waited_ms }) => {

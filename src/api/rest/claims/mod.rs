@@ -38,7 +38,7 @@ pub(crate) async fn list(call: &mut Call, kind: ClaimKind) -> Outcome {
     let resume = query.text("cursor")?.map(|text| Cursor::decode(text, filter)).transpose()?;
     let resume = resume.map(|cursor| cursor.resume);
     let list = ClaimList { kind, name_prefix, limit, resume };
-    let answer = call.service.claim_queues(&context, read_options(&query)?, list).await?;
+    let answer = call.service.claim().list_queues(&context, read_options(&query)?, list).await?;
     let mut json = Writer::with_capacity(64 + answer.body.items.len() * 256);
     json.open();
     json.name("items");
@@ -62,7 +62,7 @@ pub(crate) async fn get(call: &mut Call, kind: ClaimKind) -> Outcome {
     let of = read_name(call, kind)?;
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
-    let answer = call.service.claim_queue(&context, read_options(&query)?, &of).await?;
+    let answer = call.service.claim().get_queue(&context, read_options(&query)?, &of).await?;
     let mut json = Writer::with_capacity(256);
     encode::queue(&mut json, &answer.body);
     call.json(StatusCode::OK, Some(answer.header), json)
@@ -83,10 +83,10 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
     }
     let service = call.service.clone();
     let answer = if enqueue {
-        service.claim_enqueue(&context, request, idempotency).await?
+        service.claim().enqueue(&context, request, idempotency).await?
     } else {
         context.timeout += wait;
-        service.claim_acquire(&context, request, wait, idempotency).await?
+        service.claim().acquire(&context, request, wait, idempotency).await?
     };
     let (status, claim) = match answer.body {
         Acquired::Held(claim) => (StatusCode::OK, claim),
@@ -107,7 +107,7 @@ pub(crate) async fn claim_get(call: &mut Call, kind: ClaimKind) -> Outcome {
     let mut context = call.context(&query)?;
     let wait = query.duration("wait")?.unwrap_or_default().min(Duration::from_millis(WAIT_MAX_MS));
     context.timeout += wait;
-    let answer = call.service.claim_get(&context, read_options(&query)?, (&of, lease), wait).await?;
+    let answer = call.service.claim().get(&context, read_options(&query)?, &of, lease, wait).await?;
     let mut json = Writer::with_capacity(256);
     encode::claim(&mut json, &answer.body);
     call.json(StatusCode::OK, Some(answer.header), json)
@@ -118,7 +118,7 @@ pub(crate) async fn release(call: &mut Call, kind: ClaimKind) -> Outcome {
     let (of, lease) = read_name_and_lease(call, kind)?;
     let context = call.context(&query)?;
     let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
-    let answer = call.service.claim_release(&context, (&of, lease), idempotency).await?;
+    let answer = call.service.claim().release(&context, &of, lease, idempotency).await?;
     let mut json = Writer::default();
     json.open();
     json.bool("released", true);
@@ -132,7 +132,7 @@ pub(crate) async fn break_claims(call: &mut Call, kind: ClaimKind) -> Outcome {
     let of = read_name(call, kind)?;
     let context = call.context(&query)?;
     idempotency::refuse(call)?;
-    let answer = call.service.claim_break(&context, &of).await?;
+    let answer = call.service.claim().force_release(&context, &of).await?;
     let mut json = Writer::with_capacity(256);
     json.open();
     json.name("broken");

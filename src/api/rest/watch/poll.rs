@@ -32,7 +32,7 @@ pub(super) async fn answer(
     shape: Shape,
     bounds: Bounds,
 ) -> Outcome {
-    let answer = call.service.watch(context, request).await?;
+    let answer = call.service.watches().open(context, request).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
     let mut gathered = Gathered { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
     let first = tokio::time::timeout(bounds.wait, stream.next()).await;

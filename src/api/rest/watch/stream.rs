@@ -25,7 +25,7 @@ pub(super) struct Manner {
 }
 
 pub(super) async fn open(call: &mut Call, context: &Context, request: WatchRequest, manner: Manner) -> Outcome {
-    let answer = call.service.watch(context, request).await?;
+    let answer = call.service.watches().open(context, request).await?;
     answer.body.is_read_from(client(&call.parts.extensions));
     // In a box: a stream is kept by a future, which would hold it twice, and there may be very many.
     let lines = Box::new(Open {

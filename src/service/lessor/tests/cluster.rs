@@ -1,11 +1,13 @@
 //! Three members: the leader is cut off with its leases, and another takes over.
 
 use crate::model::{
-    Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, Proposal, RangeOp, Rejection, Reply,
+    Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, NamespaceCommand, Op, Proposal, PutOp, RangeOp,
+    Rejection, Reply, Txn,
 };
 use crate::raft::tests::{LONG, eventually};
 use crate::service::LeaseGrant;
 use crate::service::tests::{Members, context};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -86,5 +88,43 @@ async fn what_a_former_leader_proposes_ends_nothing() {
     assert_eq!(consensus.reader().view().range(&Caller::Anonymous, &range).unwrap().count, 0);
     let events = consensus.reader().view().events(2, 100).unwrap();
     assert_eq!(events.last().unwrap().events[0].kind, EventKind::Delete(DeleteReason::Expired));
+    members.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renewal_waits_for_a_long_command_and_its_lease_does_not_expire_meanwhile() {
+    let members = Members::start().await;
+    let consensus = &members.cluster.nodes[&1].consensus;
+    let propose = async |command| {
+        let proposal = Proposal { caller: Caller::System, idempotency: None, command };
+        consensus.propose(&proposal, LONG).await.unwrap().result.unwrap();
+    };
+    let txn = |success| Command::Txn(Txn { success, ..Txn::default() });
+    let put = |number: usize| {
+        let (key, value, lease) = (format!("k{number}").into(), "v".into(), LeaseChoice::Detach);
+        Op::Put(PutOp { key, value, content_type: None, lease, prev_kv: false, ignore_value: false })
+    };
+    propose(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL }).await;
+    let limits = consensus.reader().view().limits();
+    propose(Command::Namespace(NamespaceCommand::Create { name: "other".into(), limits, hosts: Vec::new() })).await;
+    for first in (0..8200).step_by(100) {
+        propose(txn((first..first + 100).map(put).collect())).await;
+    }
+    let (leases, context) = (members.services[&1].lease(), context(LONG));
+    leases.grant(&context, grant(7, TTL), None).await.unwrap();
+
+    members.is_gate_closed.store(true, Ordering::SeqCst);
+    let delete = Box::pin(propose(txn(vec![Op::Delete { range: KeyRange::all(), prev_kv: false }])));
+    let renew = Box::pin(async {
+        eventually("the delete is under way", || consensus.reads().is_behind(0)).await;
+        let mut renewal = Box::pin(leases.keep_alive(&context, 7));
+        let early = tokio::time::timeout(TTL * 3 / 2, &mut renewal).await;
+        let remaining_ms = leases.remaining_ms(7);
+        members.is_gate_closed.store(false, Ordering::SeqCst);
+        assert!(early.is_err(), "it was answered during the delete");
+        assert!(remaining_ms > Some(0), "the lease ran out while its renewal waited");
+        renewal.await.unwrap();
+    });
+    tokio::join!(delete, renew);
     members.stop().await;
 }

@@ -1,0 +1,278 @@
+//! Applies one log entry: each proposal goes to the store of its namespace.
+//!
+//! Invariant: a fault in a namespace undoes what the entry did there and makes that namespace read-only. It ends the
+//! member only if it is the disk's, or if it is in `default`, whose store records the cluster's state.
+
+use super::{Machines, TermStart};
+use crate::machine::apply::Outcome;
+use crate::machine::state::cluster::Scope;
+use crate::machine::state::root::Root;
+use crate::machine::writer::{LeaseChange, Machine, ensure_in_order};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{
+    Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, Proposal, Rejection, Reply, Revision,
+    RevisionEvents,
+};
+use crate::storage::mutant::{self, Mutant};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What a log entry or a snapshot changed in one namespace.
+#[derive(Debug)]
+pub struct Changes {
+    pub namespace: NamespaceId,
+    pub events: Vec<RevisionEvents>,
+    pub leases: Vec<LeaseChange>,
+    /// A snapshot or backup replaced the store at this revision. There are no events up to it.
+    pub replaced_at: Option<Revision>,
+}
+
+impl Changes {
+    pub(crate) fn none(namespace: NamespaceId) -> Self {
+        Self { namespace, events: Vec::new(), leases: Vec::new(), replaced_at: None }
+    }
+}
+
+/// The result of one log entry.
+#[derive(Debug, Default)]
+pub struct AppliedEntry {
+    /// One for each proposal, in order.
+    pub outcomes: Vec<Outcome>,
+    /// One for each namespace that the entry touched, ordered by id.
+    pub changes: Vec<Changes>,
+    /// Stores that were deleted or replaced. Dropping a large one takes a while, so that is left to the caller.
+    pub retired: Vec<(NamespaceId, Machine)>,
+    pub(in crate::machine) has_changed_accounts: bool,
+}
+
+/// The log entry that is being applied.
+struct Entry<'a> {
+    at: LogPosition,
+    batch: &'a Batch,
+    touched: BTreeMap<NamespaceId, Touched>,
+    retired: Vec<(NamespaceId, Machine)>,
+    /// The namespaces in which it met a fault.
+    stopped: Vec<NamespaceId>,
+}
+
+struct Touched {
+    events: Vec<RevisionEvents>,
+    accounts_before: AccountsVersion,
+}
+
+#[derive(PartialEq)]
+struct AccountsVersion {
+    is_enabled: bool,
+    revision: i64,
+}
+
+impl AccountsVersion {
+    fn new(Machine { root, .. }: &Machine) -> Self {
+        Self { is_enabled: root.auth.enabled(), revision: root.auth.revision() }
+    }
+}
+
+impl Entry<'_> {
+    /// Begins the entry in a store, unless that was done before. Returns the list of the store's events.
+    fn touch(&mut self, namespace: NamespaceId, machine: &mut Machine) -> &mut Vec<RevisionEvents> {
+        let begin = || {
+            machine.begin(self.at, self.batch);
+            Touched { events: Vec::new(), accounts_before: AccountsVersion::new(machine) }
+        };
+        &mut self.touched.entry(namespace).or_insert_with(begin).events
+    }
+}
+
+pub(super) fn reject(rejection: Rejection) -> Outcome {
+    Outcome { result: Err(rejection), replayed: false }
+}
+
+/// Whether a command can change what `Cluster` holds, apart from log time and position.
+pub(super) fn changes_cluster(command: &Command) -> bool {
+    match command {
+        Command::Fenced { command, .. } => changes_cluster(command),
+        Command::Auth(_) | Command::Namespace(_) => true,
+        Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
+        _ => false,
+    }
+}
+
+impl Machines {
+    /// Applies one log entry. After a fault the machines are not usable.
+    ///
+    /// # Errors
+    /// Only faults; what is wrong with a single proposal is its outcome.
+    pub fn apply_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
+        let applied = self.apply_to_stores(at, batch)?;
+        self.publish_cluster();
+        // Streams check their rights again when the count moves, so every namespace must see the change by then.
+        if applied.has_changed_accounts {
+            self.readers.count_account_change();
+        }
+        Ok(applied)
+    }
+
+    /// Applies a log entry without proposals: a blank one, or a membership.
+    ///
+    /// # Errors
+    /// A fault if the log went backwards.
+    pub fn note(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
+        ensure_in_order(self.cluster.applied, at)?;
+        let cluster = Arc::make_mut(&mut self.cluster);
+        cluster.applied = Some(at);
+        if let Some(membership) = membership {
+            cluster.membership = Some((Some(at), membership));
+        }
+        self.record_progress();
+        Ok(())
+    }
+
+    /// Moves log time and position as this entry does, without applying its proposals.
+    pub(super) fn pass_over(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
+        self.apply_entry(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
+    }
+
+    /// Writes the cluster's log time, position and membership to `default`, unless that is away.
+    pub(super) fn record_progress(&mut self) {
+        if self.get(DEFAULT_ID).is_some() {
+            let (cluster, missed) = (Arc::clone(&self.cluster), std::mem::take(&mut self.missed_terms));
+            self.update(DEFAULT_ID, |default| {
+                let root = &mut default.root;
+                missed.iter().for_each(|start| root.idempotency.pass(start.term, start.passed_ms, &mut root.sum));
+                root.numbers.now_ms = cluster.now_ms;
+                root.applied = cluster.applied;
+                root.membership.clone_from(&cluster.membership);
+                default.publish();
+            });
+        }
+        self.publish_cluster();
+    }
+
+    pub(super) fn apply_to_stores(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
+        let mut entry = Entry { at, batch, touched: BTreeMap::new(), retired: Vec::new(), stopped: Vec::new() };
+        match self.stores.get_mut(&DEFAULT_ID) {
+            Some(default) => drop(entry.touch(DEFAULT_ID, &mut default.machine)),
+            None => self.advance_without_default(at, batch)?,
+        }
+        let outcomes = batch.proposals.iter().map(|proposal| self.apply_proposal(proposal, &mut entry));
+        let mut outcomes = outcomes.collect::<Result<Vec<_>, _>>()?;
+        let (mut changes, mut has_changed_accounts) = (Vec::with_capacity(entry.touched.len()), false);
+        // `default` ends last, so that its position never runs ahead of another store's state.
+        while let Some((namespace, Touched { events, accounts_before })) = entry.touched.pop_last() {
+            match self.update(namespace, |machine| (machine.end(at), AccountsVersion::new(machine))) {
+                Some((Ok(leases), accounts)) => {
+                    has_changed_accounts |= accounts != accounts_before;
+                    changes.push(Changes { namespace, events, leases, replaced_at: None });
+                }
+                Some((Err(fault), _)) => self.stop(namespace, fault, &mut entry)?,
+                // A later proposal of this entry deleted the namespace.
+                None => {}
+            }
+        }
+        changes.reverse();
+        for (proposal, outcome) in batch.proposals.iter().zip(&mut outcomes) {
+            if entry.stopped.contains(&proposal.command.namespace()) {
+                *outcome = reject(Rejection::NamespaceStopped);
+            }
+        }
+        Ok(AppliedEntry { outcomes, changes, retired: entry.retired, has_changed_accounts })
+    }
+
+    fn advance_without_default(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
+        ensure_in_order(self.cluster.applied, at)?;
+        let cluster = Arc::make_mut(&mut self.cluster);
+        let passed_ms = batch.proposed_at_ms.saturating_sub(cluster.now_ms);
+        cluster.now_ms += passed_ms;
+        cluster.applied = Some(at);
+        if self.missed_terms.last().is_none_or(|last| last.term != at.term) {
+            self.missed_terms.push(TermStart { term: at.term, passed_ms });
+        }
+        Ok(())
+    }
+
+    fn apply_proposal(&mut self, proposal: &Proposal, entry: &mut Entry<'_>) -> Result<Outcome, Fault> {
+        let mut namespace = proposal.command.namespace();
+        if mutant::is_active(Mutant::AppliesToNeighbour) && namespace != DEFAULT_ID {
+            namespace = self.stores.range(namespace + 1..).next().map_or(namespace, |(id, _)| *id);
+        }
+        // The log never wraps a command for `default`, so `In` cannot name it.
+        let is_misaddressed = matches!(proposal.command, Command::In { namespace: DEFAULT_ID, .. });
+        let Some(store) = self.stores.get_mut(&namespace).filter(|_| !is_misaddressed) else {
+            return Ok(reject(self.cluster.refuse_missing_namespace(&proposal.caller, namespace)));
+        };
+        if store.machine.root.is_stopped {
+            return Ok(reject(Rejection::NamespaceStopped));
+        }
+        let scope = (namespace != DEFAULT_ID).then(|| Scope { namespace, cluster: Arc::clone(&self.cluster) });
+        let events = entry.touch(namespace, &mut store.machine);
+        let outcome = match store.machine.apply_proposal(scope.as_ref(), proposal, events) {
+            Ok(outcome) => outcome,
+            Err(fault) => return self.stop(namespace, fault, entry).map(|()| reject(Rejection::NamespaceStopped)),
+        };
+        if changes_cluster(&proposal.command) {
+            self.reload_cluster();
+            if let Outcome { result: Ok(reply), replayed: false } = &outcome {
+                self.update_stores(&proposal.command, reply, entry)?;
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Brings the stores in line with a change of the cluster's state.
+    fn update_stores(&mut self, command: &Command, reply: &Reply, entry: &mut Entry<'_>) -> Result<(), Fault> {
+        let cluster = Arc::clone(&self.cluster);
+        match (command, reply) {
+            (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::Namespace { id }) => {
+                let mut machine = self.create_store()?;
+                machine.follow(&cluster);
+                machine.set_limits(*limits);
+                machine.publish();
+                self.readers.insert(*id, machine.reader());
+                self.put(*id, machine);
+            }
+            (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => {
+                self.update(*id, |machine| {
+                    machine.set_limits(*limits);
+                    machine.publish();
+                });
+            }
+            (Command::Namespace(NamespaceCommand::Delete { id }), _) => {
+                if let Some(machine) = self.take(*id) {
+                    self.retire_revisions(machine.root.numbers.revision);
+                    entry.retired.push((*id, machine));
+                    self.readers.remove(*id);
+                }
+            }
+            (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => {
+                for (_, id) in cluster.namespaces.iter() {
+                    self.update(id, |machine| {
+                        machine.follow(&cluster);
+                        machine.publish();
+                    });
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Rolls a store back to what its readers see, and makes it read-only.
+    fn stop(&mut self, namespace: NamespaceId, fault: Fault, entry: &mut Entry<'_>) -> Result<(), Fault> {
+        if namespace == DEFAULT_ID || matches!(fault, Fault::Io { .. }) {
+            return Err(fault);
+        }
+        tracing::error!(namespace, %fault, "a namespace is broken, and only read from now on: restore a backup of it");
+        self.update(namespace, |machine| {
+            machine.root = Root::clone(&machine.published.newest());
+            machine.pending.clear();
+            machine.lease_changes.clear();
+            machine.outlived.clear();
+            machine.root.set_stopped(true);
+            machine.publish();
+        });
+        entry.touched.remove(&namespace);
+        entry.stopped.push(namespace);
+        Ok(())
+    }
+}

@@ -1,0 +1,85 @@
+//! The readers of all namespaces. They outlive the machines behind them, which a snapshot can replace.
+
+use crate::machine::read::Reader;
+use crate::machine::state::cluster::Cluster;
+use crate::model::NamespaceId;
+use crate::model::namespace::DEFAULT_ID;
+use arc_swap::ArcSwap;
+use imbl::OrdMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// A cheap handle that follows as namespaces are created and deleted.
+#[derive(Debug, Clone)]
+pub struct Readers {
+    all: Arc<ArcSwap<OrdMap<NamespaceId, Reader>>>,
+    /// Also in `all`. It is never removed, so it can be borrowed.
+    default: Reader,
+    cluster: Arc<ArcSwap<Cluster>>,
+    account_changes: Arc<AtomicU64>,
+}
+
+impl Readers {
+    pub(super) fn new(default: Reader, cluster: Arc<Cluster>) -> Self {
+        let all = Arc::new(ArcSwap::from_pointee(OrdMap::unit(DEFAULT_ID, default.clone())));
+        Self { all, default, cluster: Arc::new(ArcSwap::new(cluster)), account_changes: Arc::default() }
+    }
+
+    /// The reader of `default`.
+    #[must_use]
+    pub fn root(&self) -> &Reader {
+        &self.default
+    }
+
+    /// `None` if the namespace does not exist.
+    #[must_use]
+    pub fn of(&self, namespace: NamespaceId) -> Option<Reader> {
+        self.all.load().get(&namespace).cloned()
+    }
+
+    pub(crate) fn contains(&self, namespace: NamespaceId) -> bool {
+        self.all.load().contains_key(&namespace)
+    }
+
+    pub(crate) fn all(&self) -> Arc<OrdMap<NamespaceId, Reader>> {
+        self.all.load_full()
+    }
+
+    /// The ids of all namespaces, in ascending order.
+    #[must_use]
+    pub fn ids(&self) -> Vec<NamespaceId> {
+        self.all.load().keys().copied().collect()
+    }
+
+    /// Whether there is more than one namespace.
+    #[must_use]
+    pub fn are_several(&self) -> bool {
+        self.all.load().len() > 1
+    }
+
+    /// Increases whenever a command changes the users or roles of a namespace.
+    #[must_use]
+    pub fn changed_accounts(&self) -> u64 {
+        self.account_changes.load(Ordering::Acquire)
+    }
+
+    pub(super) fn count_account_change(&self) {
+        self.account_changes.fetch_add(1, Ordering::Release);
+    }
+
+    pub(super) fn set_cluster(&self, cluster: Arc<Cluster>) {
+        self.cluster.store(cluster);
+    }
+
+    pub(super) fn set_all(&self, readers: impl Iterator<Item = (NamespaceId, Reader)>) {
+        self.all.store(Arc::new(readers.map(|(id, reader)| (id, reader.within(id, &self.cluster))).collect()));
+    }
+
+    pub(super) fn insert(&self, id: NamespaceId, reader: Reader) {
+        self.all.store(Arc::new(self.all.load().update(id, reader.within(id, &self.cluster))));
+    }
+
+    pub(super) fn remove(&self, id: NamespaceId) {
+        self.all.store(Arc::new(self.all.load().without(&id)));
+    }
+}

@@ -1,0 +1,45 @@
+//! The state that all namespaces share.
+//!
+//! Snapshots and hashes record it as a part of `default`'s store, so the commands that change it are applied there and
+//! the result is copied here. Other namespaces see only this copy, and so never wait for `default`.
+
+use super::auth::AuthState;
+use super::namespaces::Namespaces;
+use super::root::Root;
+use crate::model::{LogPosition, NamespaceId};
+use bytes::Bytes;
+use std::sync::Arc;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Cluster {
+    pub(crate) applied: Option<LogPosition>,
+    pub(crate) membership: Option<(Option<LogPosition>, Bytes)>,
+    /// Log time.
+    pub(crate) now_ms: u64,
+    pub(crate) feature_level: u32,
+    pub(crate) value_bytes_max: Option<u64>,
+    /// The users and roles of `default`. Those with the role `root` may do anything in every namespace.
+    pub(crate) auth: AuthState,
+    pub(crate) namespaces: Namespaces,
+}
+
+impl Cluster {
+    pub(crate) fn from_default_store(root: &Root) -> Arc<Self> {
+        Arc::new(Self {
+            applied: root.applied,
+            membership: root.membership.clone(),
+            now_ms: root.numbers.now_ms,
+            feature_level: root.numbers.feature_level,
+            value_bytes_max: root.value_bytes_max,
+            auth: root.auth.clone(),
+            namespaces: root.namespaces.clone(),
+        })
+    }
+}
+
+/// A store's place in its cluster. `default` and a lone store need none, because they hold the cluster's state.
+#[derive(Debug, Clone)]
+pub(crate) struct Scope {
+    pub(crate) namespace: NamespaceId,
+    pub(crate) cluster: Arc<Cluster>,
+}

@@ -1,0 +1,42 @@
+//! Selects the events of a revision that a watcher asked for.
+
+use crate::model::{Event, EventKind, KeyRange, RevisionEvents};
+use std::sync::Arc;
+
+/// Which kinds of events are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Kinds {
+    pub puts: bool,
+    pub deletes: bool,
+}
+
+impl Kinds {
+    pub const ALL: Self = Self { puts: true, deletes: true };
+}
+
+/// What of a revision is for a watcher.
+#[derive(Debug, Clone)]
+pub(super) struct Wanted {
+    /// Shared with reads of history under way.
+    pub(super) targets: Arc<[KeyRange]>,
+    pub(super) kinds: Kinds,
+}
+
+impl Wanted {
+    pub(super) fn of(&self, all: &RevisionEvents) -> Option<RevisionEvents> {
+        let wants =
+            |event: &Event| self.is_of_kind(event) && self.targets.iter().any(|target| target.shows(&event.kv.key));
+        if all.events.iter().all(wants) {
+            return (!all.events.is_empty()).then(|| all.clone());
+        }
+        let events: Arc<[Event]> = all.events.iter().filter(|event| wants(event)).cloned().collect();
+        (!events.is_empty()).then_some(RevisionEvents { revision: all.revision, stamp: all.stamp.clone(), events })
+    }
+
+    pub(super) fn is_of_kind(&self, event: &Event) -> bool {
+        match event.kind {
+            EventKind::Put => self.kinds.puts,
+            EventKind::Delete(_) => self.kinds.deletes,
+        }
+    }
+}
