@@ -1,8 +1,8 @@
-//! The rules of the house, as a test: who may import whom, where each foreign library lives, what
-//! the deterministic parts may not contain, and what every file looks like.
+//! Tests the project's structural rules: which modules may import which, where each third-party library may be used,
+//! what the deterministic modules may not contain, and the conventions for every file.
 //!
-//! Only the standard library, and only text: a rule that needs a compiler belongs to clippy. Each
-//! rule is a function from sources to complaints, and has a self-test that breaks it on purpose.
+//! It uses only the standard library and looks only at text. A rule that needs a compiler belongs in clippy. Each rule
+//! is a function from sources to complaints, and has a self-test that breaks it on purpose.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -381,7 +381,7 @@ fn imports_point_down(sources: &[Source]) -> Vec<String> {
         let named = ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| roots_named(&source.code, root));
         for (at, target) in named.into_iter().flatten() {
             let known = MAY_IMPORT.iter().any(|(name, _)| *name == target);
-            // Tests need clocks and random numbers even where the product has none.
+            // Tests may use clocks and random numbers even where the product code may not.
             let tested = target == "env" && source.product.as_bytes().get(at) != source.code.as_bytes().get(at);
             if known && target != module && !allowed.contains(&target.as_str()) && !tested {
                 let line = line_of(&source.code, at);
@@ -615,7 +615,7 @@ fn metric_names_follow_the_convention(sources: &[Source]) -> Vec<String> {
                 if !snake {
                     complaints.push(format!("{place} is not in snake case"));
                 }
-                // The names of etcd's dashboards are whole and as they are.
+                // The metric names for etcd's dashboards are complete, and must stay as they are.
                 let suffixed = ["_total", "_seconds", "_bytes"].iter().any(|end| name.ends_with(end));
                 if name.starts_with("tenure") || (suffixed && !name.starts_with("etcd_")) {
                     complaints.push(format!("{place} repeats what the registry adds"));

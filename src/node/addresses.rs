@@ -1,9 +1,10 @@
-//! A member that comes back under other URLs says so, until the membership has them.
+//! Announces a restarted member's new URLs until the membership records them.
 //!
-//! Its peers know it by the membership, so with another peer URL none of them reaches it and it hears of no
-//! leader: then it asks the others one by one, as a newcomer would. Invariant: only what was set with
-//! `--advertise-peer` and `--advertise-client` is announced; what an operator changed in the membership
-//! stands if nothing is set. A recovered member has no URLs in the membership, and announces those it derives.
+//! Peers find a member through the membership, so after its peer URL changes nobody reaches it and it sees no leader.
+//! It then asks the other members one by one, as a joining member would. Invariant: only URLs set with
+//! `--advertise-peer` and `--advertise-client` are announced. If they are not set, an operator's changes to the
+//! membership stay in place. A recovered member has no URLs in the membership, so it announces the ones derived from
+//! its ports.
 
 use super::asker::{Asker, Heard};
 use super::config::Checked;
@@ -12,12 +13,12 @@ use super::reception::{Answer, Card, Question, Told};
 use crate::raft::{Consensus, Member};
 use std::time::Duration;
 
-/// How long the cluster may take to note a change.
+/// Timeout for the membership change.
 const CHANGE: Duration = Duration::from_millis(2_500);
-/// Before it is tried again.
+/// Pause between retries.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is to be announced; empty is not.
+/// The URLs to announce. An empty URL means that the setting was not given.
 #[derive(Debug, Clone)]
 pub(super) struct Advertised {
     pub(super) peer_url: String,
@@ -42,11 +43,11 @@ impl Advertised {
     }
 }
 
-/// Runs until the membership has what is advertised.
+/// Retries until the membership contains the advertised URLs.
 pub(super) async fn announce(consensus: Consensus, identity: Identity, advertised: Advertised, asker: Asker) {
     let id = identity.node_id;
     loop {
-        // A newcomer is told of the membership it is in a moment later.
+        // A member that has just joined receives the membership a moment later.
         if let Some(known) = consensus.roster().get(id) {
             let wanted = advertised.of_member(&known);
             if wanted == known {
@@ -62,7 +63,7 @@ pub(super) async fn announce(consensus: Consensus, identity: Identity, advertise
     }
 }
 
-/// Who took it.
+/// Submits the new URLs, locally or through another member. Returns the name of the member that accepted them.
 async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker: &Asker) -> Option<String> {
     let id = identity.node_id;
     let hears_leader = consensus.state().leader.is_some();

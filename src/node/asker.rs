@@ -1,7 +1,7 @@
-//! How a member that is not in a cluster yet asks others, and what it shows them.
+//! Sends requests to other members' peer ports, with credentials, before this member is in their cluster.
 //!
-//! Invariants: a token and a proof of the secret go only where TLS is spoken; a token is shown only to members that
-//! were there when it was made.
+//! Invariants: a join token or a proof of the cluster secret is sent only over TLS. A token is sent only to members
+//! that were in the cluster when it was created.
 
 use super::error::{NodeError, setting};
 use super::reception::{Answer, Asked, Card, Question, Told};
@@ -22,15 +22,15 @@ pub(super) struct Asker {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
     pub(super) secret: Option<Secret>,
-    /// As it was given, and what it says.
+    /// The join token, as text and parsed.
     pub(super) invitation: Option<(String, Invitation)>,
 }
 
-/// What was answered, and by whom.
+/// A peer's response and the key that it presented.
 #[derive(Debug)]
 pub(super) struct Heard {
     pub(super) told: Told,
-    /// The hash of the key that was shown; none by a member of a release without TLS.
+    /// The hash of the peer's key. `None` if the peer runs a release without TLS.
     pub(super) key: Option<u128>,
 }
 
@@ -75,7 +75,8 @@ impl Asker {
         }
     }
 
-    /// Two processes of one identity could vote for two leaders.
+    /// Fails if another process runs with a copy of this data directory. Two processes with one identity could vote for
+    /// two leaders.
     pub(super) async fn refuse_copy(&self, consensus: &Consensus, id: MemberId, session: u64) -> Result<(), NodeError> {
         let members = consensus.roster().list();
         let Some(own) = members.get(&id).filter(|_| members.len() > 1) else { return Ok(()) };
@@ -91,7 +92,7 @@ impl Asker {
     }
 }
 
-/// A member that answered, and the hash of the key that it has shown.
+/// A member that answered, and the hash of the key that it presented.
 #[derive(Debug, Clone)]
 pub(super) struct Found {
     pub(super) card: Card,

@@ -1,8 +1,8 @@
-//! Writes the audit log out: to standard error, or to a file that is begun anew when it is full, and opened again after
-//! SIGHUP, as `logrotate` and its like expect.
+//! Writes the audit log to standard error or to a file. The file is rotated when it is full, and reopened after SIGHUP,
+//! as tools like `logrotate` expect.
 //!
-//! Invariants: what could not be written is tried again until it can be, with the next lines waiting behind it; a
-//! file holds whole lines, also after a disk was full.
+//! Invariants: a failed write is retried until it succeeds, and later lines wait behind it. A file contains only whole
+//! lines, even after the disk was full.
 
 use crate::env::TaskSet;
 use crate::service::audit::Audit;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Before the next try after one that failed.
+/// Pause before a failed write is retried.
 const AGAIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,14 +26,14 @@ pub enum Target {
 #[derive(Debug)]
 pub(super) struct Output {
     target: Target,
-    /// With its length, once it is open.
+    /// The open file and its length.
     file: Option<(File, u64)>,
-    /// To be written: so much of it is.
+    /// The lines waiting to be written. The first `done` bytes have been written already.
     lines: Vec<u8>,
     done: usize,
 }
 
-/// Runs until stopped, which is after all that could still be told.
+/// Writes audit lines until stopped. It is stopped after everything that can still produce a line.
 pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, tasks: TaskSet) {
     let stopping = tasks.stopping().clone();
     while !stopping.is_cancelled() {
@@ -65,7 +65,7 @@ pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, t
     }
     output.lines.extend(audit.rest());
     let lines = output.lines[output.done..].iter().filter(|byte| **byte == b'\n').count() as u64;
-    // It is short, and whoever waits for the end waits for it.
+    // Blocking is fine here: the write is short, and shutdown has to wait for it anyway.
     if let (_, Err(error)) = output.write() {
         tracing::error!(%error, lines, "the last lines of the audit log could not be written");
         audit.lose(lines);
@@ -83,12 +83,12 @@ impl Output {
         Ok(Self { target, file, lines: Vec::new(), done: 0 })
     }
 
-    /// Gives itself back with the outcome, since this runs on a thread for what blocks.
+    /// Writes the pending lines. Takes and returns `self`, because it runs on a blocking thread.
     fn write(mut self) -> (Self, io::Result<()>) {
         let outcome = self.try_write();
         match outcome {
             Ok(()) => (self.lines, self.done) = (Vec::new(), 0),
-            // Opened anew at the next try: the disk may be another one by then.
+            // Reopen the file on retry: the disk may have been replaced by then.
             Err(_) => self.file = None,
         }
         (self, outcome)
@@ -111,7 +111,7 @@ impl Output {
         if let Some((file, written)) = &self.file
             && *written > 0
             && written + length > *bytes_max
-            // Not what only has a file's name, such as /dev/stdout.
+            // Rotate only regular files, not /dev/stdout for example.
             && file.metadata()?.is_file()
         {
             self.file = None;
@@ -122,7 +122,7 @@ impl Output {
             none => none.insert(opened(path)?),
         };
         if let Err(error) = file.write_all(&self.lines) {
-            // All of it is written again.
+            // Drop the partial write. The retry writes all of the lines again.
             file.set_len(*written)?;
             return Err(error);
         }
@@ -131,14 +131,14 @@ impl Output {
     }
 }
 
-/// For its owner only: it says which keys there are.
+/// Opens the file for appending and returns its length too. A new file is owner-only, because it reveals key names.
 fn opened(path: &Path) -> io::Result<(File, u64)> {
     let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
     let written = file.metadata()?.len();
     Ok((file, written))
 }
 
-/// `audit.log` becomes `audit.log.1`, that `audit.log.2`, and the last one goes.
+/// Rotates the files: `audit.log` becomes `audit.log.1`, which becomes `audit.log.2`, and the oldest is dropped.
 fn shift(path: &Path, files: u32) -> io::Result<()> {
     let numbered = |at: u32| {
         let mut name = path.as_os_str().to_owned();
@@ -180,7 +180,7 @@ mod tests {
             ("fourth\n".into(), "third\n".into(), "second\n".into())
         );
         assert!(!dir.path().join("audit.log.3").exists());
-        // As it is after another program has moved it away.
+        // Simulate another program moving the file away.
         std::fs::remove_file(&path).unwrap();
         written(Output { file: None, ..output }, &["new\n"]);
         assert_eq!(read("audit.log"), "new\n");

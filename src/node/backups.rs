@@ -1,4 +1,4 @@
-//! Backups as a member takes them, and their way back into a data directory or a file.
+//! Restores continuous backups into a data directory or a snapshot file.
 
 use super::restore::{Outcome, Plan, RestoreError, Source, Target};
 use crate::backup::{BackupError, Rebuilt, clusters, rebuild};
@@ -14,16 +14,16 @@ pub use crate::backup::{
     Catalog, Details, Image, Moment, Place, Proof, Seal, Wanted, inspect_images, list_cluster_ids, proof_of,
 };
 
-/// For images that are read back, below the data directory.
+/// Subdirectory of the data directory for backup images that are read back.
 pub(super) const SCRATCH: &str = "backup";
 
-/// What became of it.
+/// The result of restoring a backup.
 #[derive(Debug, Clone, Copy)]
 pub struct Restored {
     pub cluster: u64,
-    /// Of the backup.
+    /// The point in the backup that was restored.
     pub moment: Moment,
-    /// Of the new store.
+    /// The revision of the new store.
     pub revision: Revision,
     pub keys: u64,
 }
@@ -38,10 +38,10 @@ impl From<BackupError> for RestoreError {
     }
 }
 
-/// What there is, by cluster.
+/// Opens the backup location and lists its backups by cluster.
 ///
 /// # Errors
-/// If the store does not answer.
+/// If the backup store does not answer.
 pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), RestoreError> {
     let place = Place::open(from)?;
     let found = clusters(&place).await?;
@@ -53,10 +53,10 @@ async fn built(wanted: &Wanted, scratch: &Path, tasks: &TaskSet) -> Result<Rebui
     Ok(rebuild(wanted, scratch, tasks).await?)
 }
 
-/// Makes a fresh data directory of a backup, from which a single member boots.
+/// Restores a backup into a fresh data directory, from which a single member boots.
 ///
 /// # Errors
-/// If there is no such state in the backup, or the directory is not empty or cannot be written.
+/// If the backup has no such state, or the directory is not empty or cannot be written.
 pub async fn restore_into(wanted: &Wanted, dir: &Path, name: &str, tasks: &TaskSet) -> Result<Restored, RestoreError> {
     let Outcome { source, revision, keys, .. } = restore_backup(wanted, dir, Plan::new(name), tasks).await?;
     Ok(Restored { cluster: source.cluster_id, moment: source.moment, revision, keys })
@@ -77,7 +77,7 @@ pub async fn restore_backup(wanted: &Wanted, dir: &Path, plan: Plan, tasks: &Tas
     written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
 }
 
-/// Makes a snapshot file of a backup, in a directory that is empty.
+/// Writes a backup as a snapshot file into an empty directory.
 ///
 /// # Errors
 /// As `restore_into`.
@@ -95,7 +95,8 @@ pub async fn restore_to_file(
     written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the file panicked".to_owned())))
 }
 
-/// The entries of a backup that begin with `prefix`, but for those that hang on leases: nobody may own by a backup.
+/// Returns the keys in a backup that start with `prefix`. Skips keys attached to leases, because a backup must not make
+/// anybody an owner.
 ///
 /// # Errors
 /// As `restore_into`.

@@ -1,4 +1,4 @@
-//! What a person sees first, on standard error, before any log line of normal work.
+//! The startup banner, printed to standard error before the log lines of normal operation.
 
 use super::config::{Checked, TlsMode};
 use crate::net::Listener;
@@ -30,7 +30,7 @@ pub(super) fn banner(config: &Checked, listener: &Listener, service: &Service, i
     let role = if status.is_leader { "leader" } else { "follower" };
     let rest = format!("{scheme}://{address}/v1");
     let greeting = if is_json {
-        // As the lines that follow, and whatever their level is.
+        // Use the same format as the log lines that follow, but ignore the log level.
         json!({
             "timestamp": moment(i64::try_from(wall_ms / 1000).unwrap_or_default()),
             "level": "INFO",

@@ -1,7 +1,8 @@
-//! The certificates of a port: read at the start, and again whenever their files change.
+//! Loads a port's certificates at startup, and reloads them whenever their files change.
 //!
-//! Invariants: new files count only if all of them fit together, and until then the old ones are in force; one that is
-//! bad for longer than it takes to replace them is told. A certificate that this member made is renewed before its end.
+//! Invariants: new files take effect only if they all match each other, and until then the old ones stay in use. Files
+//! that stay invalid for longer than a replacement takes are reported. A self-signed certificate is renewed before it
+//! expires.
 
 use super::config::{Checked, Tls, TlsMode};
 use super::error::{NodeError, setting};
@@ -16,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// How often the files are looked at: what is revoked ends within a second.
+/// How often the files are polled, so that a revocation takes effect within a second.
 const LOOK: Duration = Duration::from_millis(250);
-/// Looks after which files that do not fit together are no longer taken for half replaced.
+/// After this many polls, mismatched files count as broken rather than half replaced.
 const HALF_REPLACED: u32 = 8;
 const OWN_LASTS: Duration = Duration::from_secs(365 * 24 * 3_600);
 const OWN_RENEWED_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);
@@ -26,9 +27,9 @@ const OTHERS_MAY_READ: u32 = 0o004;
 
 type Load = Box<dyn Fn(&ServerFiles) -> Result<Served, TlsError> + Send + Sync>;
 
-/// What a port serves by, and what it is made of.
+/// The TLS configuration of a port, and the files that it is loaded from.
 pub(super) struct PortTls {
-    /// For whom, and whose authorities: as people are told.
+    /// The labels under which the port's certificate and its CA certificates are reported.
     usages: [&'static str; 2],
     files: ServerFiles,
     load: Load,
@@ -38,7 +39,7 @@ pub(super) struct PortTls {
     plaintext_too: bool,
 }
 
-/// A certificate that this member makes for itself.
+/// The name and hosts for this member's self-signed certificate.
 #[derive(Debug)]
 struct Own {
     name: String,
@@ -46,7 +47,7 @@ struct Own {
 }
 
 impl PortTls {
-    /// For clients.
+    /// Loads the TLS configuration of the client port. Returns `None` if TLS is off.
     pub(super) fn load(config: &Checked, data: &Path, clock: Arc<dyn Clock>) -> Result<Option<Self>, NodeError> {
         let Some(Tls { mode, files, makes_own }) = config.tls.clone() else { return Ok(None) };
         let (files, own) = match makes_own {
@@ -65,7 +66,7 @@ impl PortTls {
         Self::begin(["server", "client-ca"], files, own, Box::new(Served::load), clock, plaintext_too).map(Some)
     }
 
-    /// For other members, where they have an authority.
+    /// Loads the TLS configuration of the peer port. Returns `None` unless the members use a CA.
     pub(super) fn of_members(
         config: &Checked,
         key: Arc<MemberKey>,
@@ -98,7 +99,7 @@ impl PortTls {
         ServerTls::new(self.served.subscribe(), self.plaintext_too)
     }
 
-    /// Runs until stopped. `now` has the files read even if they look the same.
+    /// Reloads changed files until stopped. Notifying `now` forces a reload even if they look unchanged.
     pub(super) async fn keep(self, service: Service, tasks: TaskSet, now: Arc<Notify>) {
         let this = Arc::new(self);
         let mut seen = this.stamps(&tasks).await;
@@ -163,14 +164,14 @@ impl PortTls {
     }
 }
 
-/// What tells one content of a path from the next, through links too.
+/// File metadata that changes when a file is modified or replaced, also behind a symlink.
 type Stamp = (u64, u64, u64, i64, i64);
 
 fn stamp(file: Metadata) -> Stamp {
     (file.dev(), file.ino(), file.size(), file.mtime(), file.mtime_nsec())
 }
 
-/// By which names and addresses clients may reach this member.
+/// Returns the names and addresses at which clients may reach this member.
 fn hosts(config: &Checked) -> Vec<String> {
     let advertised = config.advertise_client.split_once("://").map_or("", |(_, rest)| rest);
     let host = advertised.rsplit_once(':').map_or(advertised, |(host, _)| host);
@@ -188,7 +189,7 @@ impl Own {
         u64::try_from(about.ends).unwrap_or_default() < soon
     }
 
-    /// Makes the files, unless those that are there will do.
+    /// Writes a new self-signed certificate and key, unless the existing ones are still good.
     fn renew(&self, files: &ServerFiles, clock: &dyn Clock) -> Result<(), TlsError> {
         if Served::load(files).is_ok_and(|served| !self.is_due(&served.own, clock) && self.names(&served.own)) {
             return Ok(());
@@ -207,7 +208,7 @@ impl Own {
     }
 }
 
-/// Whole or not at all, for its owner only; there to stay.
+/// Writes a file atomically and durably, readable only by its owner.
 pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
     let written = || {
         let dir = path.parent().unwrap_or(Path::new("."));

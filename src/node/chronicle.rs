@@ -1,5 +1,5 @@
-//! What an operator looks for in the log: who leads and why that changed, who the members are, and whether there is a
-//! quorum; who is missing, if not.
+//! Logs the cluster events that operators look for: leader changes and their causes, membership changes, and loss of
+//! quorum with the names of the missing voters.
 
 use crate::raft::Consensus;
 use crate::service::{KnownMember, MemberRole, Service};
@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const LOOK: Duration = Duration::from_millis(250);
-/// While there is no quorum, all are asked each time.
+/// The poll interval while there is no quorum. It is longer because each poll calls every member.
 const LOOK_FOR_QUORUM: Duration = Duration::from_secs(1);
-/// An election may take as many of its timeouts.
+/// How many election timeouts may pass without a leader before the quorum counts as lost.
 const PATIENCE: u32 = 2;
 
-/// What was told last.
+/// The state that was logged last.
 #[derive(Debug, Default)]
 struct Told {
     members: BTreeMap<u64, KnownMember>,
     leader: Option<(u64, u64)>,
-    /// Who was missing when the quorum was lost; `None` while there is one.
+    /// The unreachable voters. `None` while there is a quorum.
     missing: Option<Vec<String>>,
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
             let mut missing: Vec<String> =
                 voters.filter(|member| !answered.contains_key(&member.id)).map(|member| member.name.clone()).collect();
             missing.sort_unstable();
-            // Somebody may have been elected while all were asked.
+            // A leader may have been elected while we were calling the members.
             if consensus.state().leader.is_none() {
                 told.quorum_lost(&missing);
                 service.health().set_missing_voters(missing);

@@ -1,9 +1,9 @@
-//! The settings of one member: one table of keys, four layers, one check.
+//! A member's settings: one table of keys, four layers and one validation step.
 //!
-//! Order: flag > environment (`TENURE_…`) > file (TOML) > default; each value keeps its source. What
-//! is typed lives in `Config` as text; `Config::check` parses all of it once and yields `Checked`,
-//! which the rest of the process reads. Unknown keys are refused with a suggestion. It must not know
-//! the command line's library, nor read the environment or a terminal by itself.
+//! Precedence: flag > environment (`TENURE_…`) > file (TOML) > default. Each value remembers its source. `Config` holds
+//! the values as text. `Config::check` parses them once into `Checked`, which the rest of the process reads. Unknown
+//! keys are rejected with a suggestion. This module must not know the command-line library, and must not read the
+//! environment or a terminal itself.
 
 mod doubts;
 mod etcd;
@@ -74,18 +74,18 @@ pub struct ConfigFile {
     pub text: String,
 }
 
-/// The layers as found, before any meaning is given to them.
+/// The raw layers, before they are parsed.
 #[derive(Debug, Clone, Default)]
 pub struct Layers {
-    /// By key name, as typed.
+    /// Command-line flags as typed, by key name.
     pub flags: BTreeMap<String, String>,
-    /// The process's environment; what does not begin with `TENURE_` or `ETCD_` is ignored.
+    /// The process's environment. Variables that do not start with `TENURE_` or `ETCD_` are ignored.
     pub env: BTreeMap<String, String>,
     pub file: Option<ConfigFile>,
 }
 
 impl Layers {
-    /// Reads the file: the one named, else `DEFAULT_FILE` if there is one.
+    /// Collects the layers. Reads the named file, or else `DEFAULT_FILE` if it exists.
     pub fn gather(
         flags: BTreeMap<String, String>,
         env: BTreeMap<String, String>,
@@ -101,7 +101,7 @@ impl Layers {
     }
 }
 
-/// Everything that is wrong, not only the first of it.
+/// All the problems found in the settings, not just the first.
 #[derive(Debug, Clone, Error, PartialEq, Eq)]
 #[error("{}", problems.join("\n"))]
 pub struct ConfigError {
@@ -125,7 +125,7 @@ struct Setting {
 pub struct Config {
     settings: BTreeMap<&'static str, Setting>,
     file: Option<PathBuf>,
-    /// Likely mistakes that are no errors: an environment variable that almost names a key.
+    /// Likely mistakes that are not errors, such as a misspelled environment variable.
     pub warnings: Vec<String>,
 }
 
@@ -215,7 +215,7 @@ fn file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, Confi
     if problems.is_empty() { Ok(values) } else { Err(ConfigError { problems }) }
 }
 
-/// A list is the same as its members joined by `separator`.
+/// Converts a TOML value to text. A list becomes its items joined by `separator`.
 fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
     match value {
         toml::Value::String(text) => Some(text.clone()),
@@ -229,8 +229,8 @@ fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
     }
 }
 
-/// Unknown variables are no error (Kubernetes injects `TENURE_PORT` and its like for a service of
-/// that name), but one that is a slip away from a key earns a warning. An empty one counts as unset.
+/// Reads settings from the environment. Unknown variables are not an error, because Kubernetes injects `TENURE_PORT`
+/// and others for a service of that name, but a likely typo gets a warning. An empty variable counts as unset.
 fn env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
     let mut values = Vec::new();
     for (variable, text) in env {
@@ -250,15 +250,15 @@ fn env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> V
     values
 }
 
-/// What passes a file of variables on as it stands, as Docker does, leaves quotes around a value, and the end of a line
-/// of Windows after it.
+/// Strips surrounding quotes and a trailing carriage return. Tools that pass on an env file verbatim, such as Docker,
+/// leave those in the value.
 fn unquoted(text: &str) -> &str {
     let text = text.trim_end_matches('\r');
     let within = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote);
     within('"').or_else(|| within('\'')).unwrap_or(text)
 }
 
-/// The environment variable of a key.
+/// Returns the name of the environment variable for a key.
 #[must_use]
 pub fn env_name(key: &str) -> String {
     format!("{ENV_PREFIX}{}", key.to_ascii_uppercase().replace('-', "_"))
@@ -274,7 +274,7 @@ fn unknown_key(name: &str, dashes: &str) -> String {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AutoCompact {
     Off,
-    /// Keep what there is cheap room for.
+    /// Keep as much history as fits in spare quota.
     Room,
     /// Keep this much history.
     Age(Duration),
@@ -282,23 +282,23 @@ pub enum AutoCompact {
     Revisions(u64),
 }
 
-/// How a member without data comes to its cluster.
+/// How a member without data finds its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Forming {
-    /// It founds one of its own.
+    /// It founds a cluster of one.
     Alone,
-    /// With these, by name and peer URL, itself among them.
+    /// It forms a cluster of these members, given by name and peer URL. The list includes itself.
     Static(Vec<(String, String)>),
-    /// With as many as `expect` that find each other.
+    /// It forms a cluster once `expect` members have found each other.
     Expect { expect: usize, join: Vec<String> },
-    /// An existing one takes it in as a learner.
+    /// It joins an existing cluster as a learner.
     Join(Vec<String>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetricsAddress {
     pub address: SocketAddr,
-    /// By the client port's certificate.
+    /// Whether the port uses TLS, with the client port's certificate.
     pub is_secure: bool,
 }
 
@@ -316,7 +316,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// Where backups go, and how many stay.
+/// Where backups are written, and how long they are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
     pub to: String,
@@ -330,30 +330,29 @@ pub struct Checked {
     pub name: String,
     pub data_dir: PathBuf,
     pub listen_client: SocketAddr,
-    /// Besides it.
+    /// Additional client addresses.
     pub listen_client_too: Vec<SocketAddr>,
-    /// Besides them, for one namespace each.
+    /// Client addresses that each serve a single namespace.
     pub listen_namespace: Vec<(String, SocketAddr)>,
     pub namespace_domain: Option<String>,
     pub streams_max: u32,
-    /// The URL that others are told; follows `listen_client` unless set.
+    /// The advertised client URL. Defaults to `listen_client`.
     pub advertise_client: String,
-    /// It was set.
+    /// Whether `advertise-client` was set explicitly.
     pub advertise_client_set: bool,
-    /// `None`: the client port speaks no TLS.
+    /// `None` if the client port does not use TLS.
     pub tls: Option<Tls>,
     pub client_naming: Naming,
     pub proxies: Proxies,
-    /// For health and metrics alone.
+    /// A separate port for health checks and metrics only.
     pub listen_metrics: Option<MetricsAddress>,
     pub listen_peer: SocketAddr,
-    /// `listen-peer` was set, so that it must be had.
+    /// Whether `listen-peer` was set explicitly. If so, failing to bind it is fatal.
     pub listen_peer_set: bool,
-    /// Empty if it follows from the address that was bound.
+    /// The advertised peer URL. Empty if it is derived from the bound address.
     pub advertise_peer: String,
     pub forming: Forming,
-    /// As it was given, and what it says.
-    /// `None`: members know each other by their keys alone.
+    /// The certificate files of the peer port. `None` if members authenticate each other by their keys alone.
     pub peer_tls: Option<ServerFiles>,
     pub join_token: Option<(String, Invitation)>,
     pub cluster_secret_file: Option<PathBuf>,
@@ -365,9 +364,9 @@ pub struct Checked {
     pub heartbeat: Duration,
     pub election_timeout: ElectionTimeout,
     pub max_request_bytes: usize,
-    /// `None`: the default, which depends on the disk.
+    /// `None` selects the default, which depends on the disk's size.
     pub disk_reserve_bytes: Option<u64>,
-    /// `None`: never.
+    /// How long a disk write may stall before the process exits. `None` means no limit.
     pub disk_stall_abort: Option<Duration>,
     pub watch_progress_notify_interval: Duration,
     pub auth_token_ttl: Duration,
@@ -379,7 +378,7 @@ pub struct Checked {
     pub log_level: String,
     pub cors_origin: Vec<String>,
     pub etcd_metrics: bool,
-    /// With what is written to it.
+    /// Where the audit log goes, and what it records.
     pub audit: Option<(AuditTarget, AuditOptions)>,
     pub backup: Option<Backup>,
     /// Every key with its effective value and source.
@@ -402,7 +401,7 @@ impl Checked {
         )
     }
 
-    /// With the address that port 0 became, in the URL that follows it.
+    /// Replaces client port 0 with the port that was actually bound, also in the default advertised URL.
     #[must_use]
     pub fn bound(mut self, address: SocketAddr) -> Self {
         let scheme = Tls::scheme(self.tls.as_ref());
@@ -562,7 +561,7 @@ impl Check<'_> {
         }
     }
 
-    /// What must hold between settings; looked at only when each is fine by itself.
+    /// Checks the constraints between settings. Runs only if each setting is valid by itself.
     fn relations(&mut self, checked: &Checked) {
         if checked.tls.is_none() && checked.listen_metrics.is_some_and(|at| at.is_secure) {
             self.require("listen-metrics", Err("https:// needs tls-cert".to_owned()));
@@ -618,7 +617,7 @@ impl Check<'_> {
         }
     }
 
-    /// 64 MiB may be set, and a little less is taken: a request is to fit into a record of the log.
+    /// Accepts up to 64 MiB but caps the result slightly lower, because a request must fit in one log record.
     fn max_request_bytes(&mut self) -> usize {
         let bytes = usize::try_from(self.bytes("max-request-bytes", 1024, 64 << 20)).unwrap_or(usize::MAX);
         bytes.min(limits::REQUEST_BYTES_CEILING)
@@ -649,7 +648,7 @@ impl Check<'_> {
         ttl
     }
 
-    /// 0 stands for never, so it is not held to the minimum.
+    /// 0 means never, so the minimum does not apply to it.
     fn disk_stall_abort(&mut self) -> Option<Duration> {
         const NAME: &str = "disk-stall-abort";
         if self.value(NAME, parse::duration, Duration::ZERO).is_zero() {

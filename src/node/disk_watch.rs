@@ -1,5 +1,5 @@
-//! Watches the disk's free space, so that growth is refused while there is still room for what
-//! heals: deletes, compaction and the log itself.
+//! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction and
+//! the log itself.
 
 use super::config::Checked;
 use crate::env::TaskSet;
@@ -13,31 +13,31 @@ use tokio::sync::watch;
 
 /// Short, because a fast writer fills hundreds of megabytes in a second.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// The directory's own size only matters to people: every this many looks.
+/// The directory's size is only informational, so it is measured once per this many polls.
 const SIZE_EVERY: u32 = 25;
 /// The default reserve is at most this share of the file system, so that a small one is usable at all.
 const RESERVE_PERCENT_MAX: u64 = 5;
 
-/// Of the file system that `path` is on.
+/// Returns the free and total space of the file system that holds `path`.
 pub(super) fn space(path: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
     Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
 }
 
-/// The low watermark: what was set, or the default.
+/// Returns the low watermark: the configured value, or the default.
 fn reserve(space: DiskSpace, set: Option<u64>) -> u64 {
     set.unwrap_or_else(|| DISK_RESERVE_BYTES_DEFAULT.min(space.total / 100 * RESERVE_PERCENT_MAX))
 }
 
-/// A segment of the log that leaves a small disk room for more than one.
+/// Returns a log segment size that lets a small disk hold several segments.
 #[must_use]
 pub(super) fn segment_bytes(space: DiskSpace, most: u64) -> u64 {
     const LEAST: u64 = 1 << 20;
     (space.total / 16).clamp(LEAST, most)
 }
 
-/// Runs until stopped. Growth is accepted again at twice the mark, so that it does not flap.
+/// Polls free space until stopped. To avoid flapping, growth is accepted again only at twice the watermark.
 pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, settings: watch::Receiver<Checked>) {
     let root = settings.borrow().data_dir.clone();
     let mut ticks = tokio::time::interval(INTERVAL);
@@ -60,7 +60,7 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
                         "growth is refused below this much free disk space"
                     );
                 }
-                // Not asked at a scrape, which a disk that hangs would hold up.
+                // Set here instead of during a scrape, which a hung disk would block.
                 metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
                 metrics.disk_reserve.set(i64::try_from(mark).unwrap_or(i64::MAX));
                 low = space.free < if low { mark.saturating_mul(2) } else { mark };
@@ -71,7 +71,7 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
     }
 }
 
-/// Bytes allocated to the files below `dir`; files that vanish meanwhile count as nothing.
+/// Returns the bytes allocated to the files under `dir`. Files that vanish meanwhile count as zero.
 fn dir_bytes(dir: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };

@@ -1,4 +1,4 @@
-//! Why a member does not start, or stops by itself.
+//! Errors that keep a member from starting, or make it stop.
 
 use super::identity;
 use crate::raft::StartError;
@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 use thiserror::Error;
 
-/// How long the log's committed tail may take to apply before start is called a failure.
+/// How long applying the committed log may take at startup before the start fails.
 pub(super) const RECOVERY: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Error)]

@@ -1,4 +1,4 @@
-//! What a scrape of the metrics asks this member.
+//! Collects this member's state for a metrics scrape.
 
 use crate::raft::Consensus;
 use crate::service::{
@@ -6,7 +6,7 @@ use crate::service::{
 };
 use crate::telemetry::member::{Facts, Followed};
 
-/// All that `Status::alarms` may tell.
+/// Every alarm that `Status::alarms` can contain.
 const ALARMS: [&str; 10] = [
     "storage-full",
     "corrupt",
@@ -22,7 +22,7 @@ const ALARMS: [&str; 10] = [
 
 pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
     let status = service.health().status();
-    // A leader that no quorum follows hears nobody, and says nothing of who is up.
+    // A leader without a quorum hears from nobody, so it does not report which members are up.
     let states = if status.is_leader { consensus.roster().local_states() } else { None };
     let followed = states.into_iter().flatten().map(|state| Followed {
         name: state.member.name,

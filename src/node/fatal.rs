@@ -1,21 +1,21 @@
-//! The end of the process on a storage fault: said once, loudly, and never retried. What was
-//! acknowledged is in the log, and the next start builds the rest anew.
+//! Ends the process on a storage fault. The fault is logged once and never retried. Acknowledged writes are in the log,
+//! and the next start rebuilds everything else.
 
 use crate::model::Fault;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// BSD's EX_IOERR: tells a supervisor's log what kind of end this was.
+/// BSD's EX_IOERR, so that a supervisor's log shows why the process exited.
 const EXIT_CODE: i32 = 74;
 
 pub(super) type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
 
-/// The handler given to everything that stores: the first call ends the process.
+/// Returns the fault handler for all storage components. The first call ends the process.
 #[must_use]
 pub(super) fn handler() -> Fatal {
     let called = Arc::new(AtomicBool::new(false));
     Arc::new(move |fault| {
-        // A second fault while the first one ends the process has nothing to add.
+        // Log only the first fault. The process is already exiting after that.
         if !called.swap(true, Ordering::SeqCst) {
             tracing::error!(%fault, "storage fault: this process ends now, nothing acknowledged is lost");
         }

@@ -1,10 +1,10 @@
-//! How a member without data comes to its cluster: founded alone, by agreement, or joined.
+//! Gets a member without data into a cluster: it founds one alone, forms one with others, or joins one.
 //!
-//! Of the members that are to form a cluster the one with the lowest name founds it: it collects the
-//! others' identities, draws the cluster's id, has each of them write it down, and only then
-//! initialises Raft with all of them. Invariants: a member belongs to at most one cluster and has that
-//! on disk before it says so, so no two clusters can be formed of overlapping members; a member that
-//! lost its data is not taken for a new one of the same name. It must not know what Raft does.
+//! When several members form a cluster, the one with the lowest name is the founder. It collects the others'
+//! identities, picks a random cluster id, has each of them persist it, and only then initialises Raft with all of them.
+//! Invariants: a member belongs to at most one cluster and persists that before it confirms it, so two clusters can
+//! never share a member. A member that lost its data is not mistaken for a new one with the same name. This module must
+//! not know what Raft does.
 
 use super::asker::{Asker, Found, Heard};
 use super::config::Forming;
@@ -20,15 +20,15 @@ use std::time::Duration;
 
 const ASK_PAUSE: Duration = Duration::from_millis(200);
 
-/// What a member sets out with.
+/// The result of forming or joining a cluster.
 #[derive(Debug)]
 pub(super) struct Formed {
     pub(super) identity: Identity,
-    /// For the founder: who the members are. Raft is to be initialised with them, if it has no log.
+    /// The initial members, set only on the founder. It initialises Raft with them if it has no log.
     pub(super) members: Option<BTreeMap<MemberId, Member>>,
 }
 
-/// Waits until this member belongs to a cluster. One that holds a log does.
+/// Waits until this member belongs to a cluster. Returns at once if it already has a log.
 pub(super) async fn form(
     forming: &Forming,
     has_log: bool,
@@ -100,7 +100,7 @@ fn named(found: Found, name: &str) -> Result<Found, String> {
     if there == name { Ok(found) } else { Err(format!("the member there is called {there}")) }
 }
 
-/// A cluster that exists has no place for a member without data under a name it knows.
+/// Fails if the peer already runs another cluster. A member without data cannot enter it under a name that it knows.
 fn refuse_lost_disk(card: &Card, own: &Identity) -> Result<(), NodeError> {
     if !card.begun || card.cluster_id == own.cluster_id {
         return Ok(());
@@ -124,9 +124,9 @@ async fn wait_for_founder(
             return Ok(Formed { identity, members: None });
         }
         let described = asker.describe(url, &reception.card()).await;
-        // This comes second, so that a restored cluster that has just begun is not taken for a foreign one.
+        // Ask this second, so that a restored cluster that has just started is not mistaken for a foreign one.
         match (find_place(members, reception, asker).await?, described) {
-            // Between the question and the answer the founder may have adopted this member.
+            // The founder may have adopted this member while the requests were in flight.
             _ if reception.adopted().is_some() => {}
             (Some(Place::Given { identity, met }), _) => return take_place(&identity, met, reception).await,
             (Some(Place::NotYet(why)), _) => progress.say(why),
@@ -191,7 +191,7 @@ async fn form_expected(
     }
 }
 
-/// Draws the cluster's id, unless that was done before a crash, and has the others write it down.
+/// Founds the cluster: picks its id, unless that happened before a crash, and has the other members persist it.
 async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, Found>) -> Result<Formed, NodeError> {
     let mut identity = reception.identity();
     if identity.cluster_id == 0 {
@@ -199,7 +199,7 @@ async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, 
         reception.save_identity(identity.clone())?;
     }
     let mut progress = Progress::new(asker);
-    // One of a release without keys has all go on by numbers, until it is upgraded.
+    // If any member runs a release without keys, all are identified by incarnation number until it is upgraded.
     let by_key = others.values().all(|found| found.key.is_some());
     let own_key = asker.settings.tls.key().hash();
     let keys: Vec<u128> = others.values().filter_map(|found| found.key).chain([own_key]).filter(|_| by_key).collect();
@@ -231,7 +231,7 @@ async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, 
     Ok(Formed { identity, members: Some(members) })
 }
 
-/// Asks to be taken in as a learner until somebody does.
+/// Asks to join as a learner, and retries until a member accepts.
 async fn join(urls: &[String], reception: &Reception, asker: &Asker) -> Result<Formed, NodeError> {
     let mut progress = Progress::new(asker);
     let card = reception.card();

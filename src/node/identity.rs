@@ -1,8 +1,8 @@
-//! Who this data directory belongs to: the IDENTITY file and the lock against a second process.
+//! The data directory's IDENTITY file, and the lock that keeps out a second process.
 //!
-//! The identity stands twice, in the data root and beside the log, both fsynced. A member that
-//! lost one of them has lost a part of its disk: it is refused, because a voter that comes back
-//! without its log under its old name can elect a leader that lacks acknowledged writes.
+//! The identity is stored twice, in the data root and next to the log, and both copies are fsynced. A member that is
+//! missing one has lost part of its disk and refuses to start: a voter that comes back under its old name without its
+//! log can elect a leader that lacks acknowledged writes.
 
 use super::privacy;
 use crate::env::Entropy;
@@ -20,20 +20,20 @@ const FORMAT: u32 = 1;
 #[serde(deny_unknown_fields)]
 pub struct Identity {
     pub format: u32,
-    /// 0 until the member belongs to one.
+    /// 0 until the member belongs to a cluster.
     pub cluster_id: u64,
     pub node_id: u64,
-    /// Made anew whenever a data directory is made: the same node id on another disk differs here.
+    /// A random number for each new data directory. It distinguishes two disks with the same node id.
     pub incarnation: u64,
-    /// The first log entry is durable. From then on an empty log means a lost log.
+    /// Whether the first log entry is durable. From then on, an empty log means that the log was lost.
     pub bootstrapped: bool,
-    /// This member is to initialise the cluster, if that has not been done.
+    /// Whether this member must initialise the cluster, if that has not happened yet.
     #[serde(default)]
     pub founder: bool,
 }
 
 impl Identity {
-    /// A new random identity of a member without a cluster.
+    /// Creates a random identity that belongs to no cluster.
     #[must_use]
     pub fn fresh(entropy: &dyn Entropy) -> Self {
         let id = || u64::try_from(entropy.positive_id()).unwrap_or(1);
@@ -41,7 +41,7 @@ impl Identity {
         Self { format: FORMAT, cluster_id: 0, node_id, incarnation, bootstrapped: false, founder: false }
     }
 
-    /// The same member as the founder of a new cluster.
+    /// Returns this identity as the founder of a new cluster with a random id.
     #[must_use]
     pub fn founding(self, entropy: &dyn Entropy) -> Self {
         let cluster_id = u64::try_from(entropy.positive_id()).unwrap_or(1);
@@ -87,7 +87,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Creates the directory if it is not there, locks it, and closes it to others.
+    /// Creates the directory if needed, locks it, and makes it accessible only to its owner.
     pub fn open(root: &Path) -> Result<Self, IdentityError> {
         for dir in [root.to_path_buf(), root.join("wal"), root.join("snapshot"), root.join("state")] {
             make_dir(&dir)?;
@@ -125,7 +125,7 @@ impl DataDir {
         self.root.join("state")
     }
 
-    /// The directory's identity, or a fresh one where nothing was ever written.
+    /// Reads the identity, or creates one if the directory has never been used.
     pub fn identity(&self, entropy: &dyn Entropy) -> Result<Identity, IdentityError> {
         let (root_path, wal_path) = (self.root.join(FILE), self.wal().join(FILE));
         match (read(&root_path)?, read(&wal_path)?) {
@@ -140,7 +140,7 @@ impl DataDir {
                 Ok(identity)
             }
             (None, None) => Err(IdentityError::Unnamed(self.root.clone())),
-            // Creation was cut off between the two files, before anything else was written.
+            // A crash interrupted the creation between the two files, before anything else was written.
             (None, Some(wal)) if !wal.bootstrapped && self.is_empty()? => {
                 self.save(&wal)?;
                 Ok(wal)

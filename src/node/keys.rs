@@ -1,6 +1,6 @@
-//! What a member is known by, and whom it knows before it has a membership: files of its data directory.
+//! Two files in the data directory: this member's key, and the peers that it knows before it has a membership.
 //!
-//! Invariant: the key is made once and leaves the directory never; neither log, snapshot nor backup has it.
+//! Invariant: the key is generated once and never leaves the directory. It is not in the log, snapshots or backups.
 
 use super::certificates::write;
 use super::error::{NodeError, setting};
@@ -16,11 +16,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the cluster may take to note the key.
+/// Timeout for the membership change that registers the key.
 const CHANGE: Duration = Duration::from_millis(2_500);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Makes the key if there is none.
+/// Loads this member's key, or generates it if there is none.
 pub(super) fn own(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
     let path = data_dir.join(KEY_FILE);
     let failed = |error: TlsError| setting(error.to_string());
@@ -36,12 +36,12 @@ pub(super) fn own(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
     MemberKey::from_pem(&text).map(Arc::new).map_err(|error| failed(TlsError::of(&path, error)))
 }
 
-/// What a member was told as it came to its cluster.
+/// The peer information that a member received when it entered its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Met {
-    /// Hashes of the others' keys.
+    /// The hashes of the other members' keys.
     pub(super) members: Vec<u128>,
-    /// Why others should believe that it is one.
+    /// The endorsements that prove this member's membership to others.
     pub(super) introduction: String,
 }
 
@@ -67,7 +67,7 @@ impl Met {
     }
 }
 
-/// Has the others know this member by its key, once all can. Runs until they do.
+/// Registers this member's key in the membership, as soon as all members support keys. Retries until it is registered.
 pub(super) async fn announce(consensus: Consensus, id: MemberId, own: Incarnation) {
     loop {
         let members = consensus.roster().list();

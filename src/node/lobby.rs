@@ -1,5 +1,5 @@
-//! The client port while a member waits for the others of a cluster that forms: it says that the process lives, so
-//! that nobody restarts it, and refuses the rest. Afterwards the same socket is served with everything.
+//! Serves the client port while a member waits for its cluster to form. It reports that the process is alive, so that
+//! nothing restarts it, and rejects all other requests. The full API later takes over the same socket.
 
 use crate::api;
 use crate::env::TaskSet;
@@ -11,12 +11,13 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// Until then requests wait with the kernel, and are answered by the member itself if it is there by then.
+/// Before this delay, connections wait in the kernel's backlog. If the cluster forms in time, the full API answers
+/// them.
 const OPENS_AFTER: Duration = Duration::from_secs(2);
 const CONNECTIONS_MAX: usize = 64;
 const DRAIN: Duration = Duration::from_secs(1);
 
-/// Open while `forming` takes longer than usual.
+/// Awaits `forming`, and serves the lobby if that takes longer than `OPENS_AFTER`.
 pub(super) async fn beside<T>(listener: &Listener, tasks: &TaskSet, forming: impl Future<Output = T>) -> T {
     let mut forming = pin!(forming);
     if let Ok(formed) = timeout(OPENS_AFTER, &mut forming).await {

@@ -1,10 +1,10 @@
-//! The composition root (rank 6): the checked configuration, the wiring of one member, and the order
-//! of its start and its end. Everything below is handed its `Options`; only this module knows all of
-//! them. It must not know the command line.
+//! The composition root (rank 6): the validated configuration, the wiring of one member, and its startup and shutdown
+//! order. Each lower module receives its own `Options`, and only this module knows all of them. It must not know the
+//! command line.
 //!
-//! Start: lock and identity, log, snapshots, consensus (which restores the machine), then the port is
-//! opened. End: the port closes and open requests get time, waits and streams end, leadership is handed
-//! over, the log closes.
+//! Startup: lock and identity, log, snapshots, consensus (which restores the state machine), then the client port is
+//! served. Shutdown: leadership is transferred, the port closes and open requests get time to finish, waits and streams
+//! end, the log closes.
 
 mod addresses;
 mod asker;
@@ -87,8 +87,8 @@ pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
     }
     privacy::make_new_files_private();
     open_files::raise_limit();
-    // A core is left to the log's writer and to the kernel: on two cores, one worker takes a fifth to a quarter less
-    // processor time for a put than two, which wake each other.
+    // Leave one core to the log writer and the kernel. On two cores, one worker uses 20 to 25 percent less CPU time per
+    // put than two workers, which keep waking each other.
     let workers = std::thread::available_parallelism().map_or(1, |cores| cores.get() - 1).max(1);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers)
@@ -139,7 +139,7 @@ fn on_signal(kind: SignalKind) -> Result<Signal, NodeError> {
     signal(kind).map_err(io_error("wait for signals".to_owned(), ""))
 }
 
-/// Serves until SIGTERM or SIGINT (a second one ends the waiting), then ends everything in order.
+/// Serves until SIGTERM or SIGINT, then shuts down in order. A further SIGINT stops waiting for the shutdown.
 async fn serve_until_stopped(
     node: &Node,
     listener: Listener,
@@ -149,7 +149,7 @@ async fn serve_until_stopped(
     let (tasks, within) = (&node.tasks, node.config.shutdown_timeout);
     let (mut terminate, mut interrupt) = (on_signal(SignalKind::terminate())?, on_signal(SignalKind::interrupt())?);
     let closing = CancellationToken::new();
-    // Connections have a task set of their own: they are drained while the rest still runs for them.
+    // Connections have their own task set, so they can drain while the tasks that they depend on still run.
     let connections = TaskSet::new();
     let drain = within * DRAIN_PERCENT / 100;
     let handler = api::handler(state);
@@ -170,15 +170,16 @@ async fn serve_until_stopped(
         _ = terminate.recv() => tracing::info!("SIGTERM: shutting down"),
         _ = interrupt.recv() => tracing::info!("interrupted: shutting down"),
     }
-    // While everything still runs: what comes meanwhile is forwarded to the new leader.
+    // Resign while everything still runs, so that incoming requests are forwarded to the new leader.
     consensus.leader().resign().await;
     closing.cancel();
-    // Waits and streams end at once; requests that write or read get their answer.
+    // Waits and streams end at once. Reads and writes in progress still get their responses.
     tasks.stopping().cancel();
     let ended = async {
         tokio::select! {
             () = &mut serving => consensus.shutdown().await,
-            // Then open requests wait for nothing, and are answered by the end of what they wait at.
+            // Without a leader, open requests cannot finish. Shutting down consensus first fails them, so they get a
+            // response.
             () = consensus.leader().wait_until_leaderless() => {
                 consensus.shutdown().await;
                 serving.await;

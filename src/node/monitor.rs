@@ -1,4 +1,4 @@
-//! A port for who watches over this member: health and metrics, without a certificate or a user.
+//! The monitoring port. It serves health checks and metrics, and needs no client certificate or user.
 
 use super::config::Checked;
 use super::error::{NodeError, io_error};
@@ -14,7 +14,7 @@ use std::time::Duration;
 const CONNECTIONS_MAX: usize = 64;
 const DRAIN: Duration = Duration::from_secs(1);
 
-/// Nothing, if it was not asked for.
+/// The monitoring listener, if one is configured.
 #[derive(Debug)]
 pub(super) struct Monitor {
     listener: Option<Listener>,
@@ -29,7 +29,7 @@ impl Monitor {
         Ok(Self { listener: Some(listener), is_secure: at.is_secure })
     }
 
-    /// Where it was asked for.
+    /// Enables TLS if `listen-metrics` asks for it.
     pub(super) fn with_tls(self, tls: Option<ServerTls>) -> Self {
         let tls = tls.filter(|_| self.is_secure);
         Self { listener: self.listener.map(|listener| listener.with_tls(tls)), ..self }

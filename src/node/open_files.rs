@@ -1,18 +1,18 @@
-//! How many files this process may have open, and who gets them.
+//! Raises the open-file limit, and divides it among clients, peers and storage.
 //!
-//! Invariant: connections never take the last ones. Without one the log cannot go on, and the process ends.
+//! Invariant: connections never use up the last file descriptors. If the log cannot open a file, the process exits.
 
 use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_KEPT, PEER_CONNECTIONS_MAX};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Connections that may be open at the two ports.
+/// The connection limits of the client port and the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shares {
     pub(super) clients: usize,
     pub(super) peers: usize,
 }
 
-/// Takes what the system allows: the usual soft limit of 1,024 is for programs that use `select`.
+/// Raises the soft limit to the hard limit. The usual soft limit of 1,024 exists for programs that use `select`.
 pub(super) fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
@@ -25,7 +25,7 @@ pub(super) fn raise_limit() {
     }
 }
 
-/// By the limit as it is now.
+/// Returns the connection limits for the current open-file limit.
 pub(super) fn shares() -> Shares {
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
     share(files.unwrap_or(usize::MAX))
@@ -33,7 +33,7 @@ pub(super) fn shares() -> Shares {
 
 fn share(files: usize) -> Shares {
     let kept = OPEN_FILES_KEPT.min(files / 2);
-    // The other third of it is for the log, snapshots and the engine.
+    // The remaining third of `kept` is for the log, snapshots and the engine.
     Shares { clients: CONNECTIONS_MAX.min(files - kept), peers: PEER_CONNECTIONS_MAX.min(kept / 3 * 2) }
 }
 

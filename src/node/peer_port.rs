@@ -1,7 +1,7 @@
-//! The port for other members: bound before there is a cluster, and until after there is one here.
+//! The peer port. It is bound before the cluster forms, and stays open until consensus has shut down.
 //!
-//! Invariant: a member of a cluster of several has its peer port or does not start. One that is alone
-//! and was not told where to listen goes on without it.
+//! Invariant: a member of a multi-member cluster does not start without its peer port. A single member with no
+//! `listen-peer` setting runs without it if the bind fails.
 
 use super::config::{Checked, Forming};
 use super::error::{NodeError, io_error};
@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// What open streams of peers get at the end: they are broken off anyway.
+/// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
 const DRAIN: Duration = Duration::from_millis(100);
 const STOP: Duration = Duration::from_secs(1);
 
@@ -43,7 +43,8 @@ impl PeerPort {
         Ok(Self { bound })
     }
 
-    /// What other members are told; empty if they cannot come. `restored` is the URL that a restore gave this member.
+    /// Returns the advertised peer URL, or an empty string if the port is not bound. `restored` is the URL that a
+    /// restore gave this member.
     pub(super) fn url(&self, config: &Checked, restored: Option<&String>) -> String {
         let own = match &config.forming {
             Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
@@ -66,14 +67,14 @@ impl PeerPort {
         let handler = move |request| door.clone().handle(request);
         let allowed = super::ports::limits(open_files::shares().peers);
         let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN);
-        // Peers keep their streams open until then.
+        // Peers keep their streams open until the port closes.
         tasks.spawn("peer port", serving.map(drop));
         Serving { failed: None, closing, tasks }
     }
 }
 
 impl Serving {
-    /// With others in the cluster there is no doing without the port.
+    /// Fails if the port could not be bound and the cluster has other members.
     pub(super) fn must_serve(&self, consensus: &Consensus) -> Result<(), NodeError> {
         match &self.failed {
             Some(error) if consensus.roster().list().len() > 1 => Err(super::error::setting(error.to_string())),
@@ -87,7 +88,7 @@ impl Serving {
 
     pub(super) async fn end(self) {
         self.closing.cancel();
-        // What is left is cut with the process.
+        // Any remaining connections end with the process.
         self.tasks.stop(STOP).await;
     }
 }

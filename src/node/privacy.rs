@@ -1,7 +1,7 @@
-//! A data directory is for its owner only: it holds values, password hashes and secrets.
+//! Keeps the data directory private to its owner, because it holds values, password hashes and secrets.
 //!
-//! Invariants: only what is a member's own is changed. What cannot be changed is told, and keeps no member from
-//! starting.
+//! Invariants: only the member's own files are changed. A permission that cannot be changed is logged, and never keeps
+//! the member from starting.
 
 use std::fs::Permissions;
 use std::io;
@@ -19,12 +19,12 @@ const FILES: [&str; 7] =
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// From here on this process makes nothing that others may read, whatever it was started with.
+/// Sets the umask so that other users cannot read new files, whatever umask the process inherited.
 pub(super) fn make_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(OTHERS));
 }
 
-/// Takes from others what an earlier release, a copy, or a volume's driver gave them.
+/// Removes group and world permissions left by an earlier release, a copy or a volume driver.
 pub(super) fn tighten(root: &Path) {
     let dirs = DIRS.map(|dir| root.join(dir));
     let files = dirs.iter().flat_map(|dir| files(dir)).chain(FILES.map(|file| root.join(file)));
@@ -41,13 +41,13 @@ pub(super) fn tighten(root: &Path) {
     }
 }
 
-/// Not what links lead to.
+/// Lists the regular files in `dir`. Skips symlinks.
 fn files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path())
 }
 
-/// Somebody may have named a directory that is there for others as well.
+/// Returns whether `root` holds only our files. The operator may have chosen a directory that has other uses too.
 fn is_all_ours(root: &Path) -> bool {
     let is_ours = |name: &str| DIRS.contains(&name) || FILES.contains(&name) || name == LOST_AND_FOUND;
     let mut entries = std::fs::read_dir(root).into_iter().flatten().flatten();

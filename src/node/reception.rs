@@ -1,7 +1,7 @@
-//! What members tell each other before they are in one cluster, and this member's answers.
+//! The messages that members exchange before they are in the same cluster, and this member's handlers for them.
 //!
-//! Invariants: the identity here is the one on disk; it is bound to a cluster once. A restored member is bound only
-//! when it founds or joins.
+//! Invariants: the identity in memory matches the one on disk, and is bound to a cluster only once. A restored member
+//! is bound only when it founds or joins a cluster.
 
 mod restored;
 
@@ -27,29 +27,29 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Members met before there is a cluster; more are not remembered.
+/// The most members that are remembered while a cluster forms.
 const MET_MAX: usize = 64;
-/// How long a cluster may take to take a member in.
+/// Timeout for adding a member to the cluster.
 const JOIN: Duration = Duration::from_millis(2_500);
-/// Before it is looked again whether this member knows whom the leader took in.
+/// The poll interval while waiting for a new member to appear in the local membership.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// A member as it describes itself.
+/// A member's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Card {
     pub(super) name: String,
     pub(super) node_id: MemberId,
     pub(super) incarnation: u64,
-    /// 0 if it has none.
+    /// 0 if the member has no cluster.
     pub(super) cluster_id: u64,
-    /// Its cluster has begun: it holds a log.
+    /// Whether the member's cluster has started, which means that the member has a log.
     pub(super) begun: bool,
     pub(super) peer_url: String,
     pub(super) client_url: String,
 }
 
 impl Card {
-    /// Known by its key, or without one by its data directory's number.
+    /// Builds the membership entry. It identifies the member by `key`, or else by its incarnation number.
     pub(super) fn member(&self, key: Option<u128>) -> Member {
         Member {
             name: self.name.clone(),
@@ -62,19 +62,19 @@ impl Card {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
-    /// This is who I am; who are you, and whom have you met?
+    /// Introduces the sender, and asks for the receiver's card and the cards that it has collected.
     Describe(Card),
-    /// Belong to this new cluster.
+    /// Asks the receiver to bind itself to this new cluster.
     Adopt { cluster_id: u64, node_id: MemberId, incarnation: u64, founder: String },
-    /// Take me in as a learner; or, from a member, note where I am now.
+    /// Asks to join as a learner. From an existing member, it updates that member's URLs.
     Join(Card),
-    /// Which process are you? Never asked without TLS.
+    /// Asks for the receiver's process session number. Sent only over TLS.
     Session,
-    /// This is my part in a restore; what is yours?
+    /// Sends the sender's restore status, and asks for the receiver's.
     Report(Report),
-    /// Give me my place in your restored cluster.
+    /// Asks to join the receiver's restored cluster.
     JoinRestored(Report),
-    /// My cluster expects a member at your address.
+    /// Says that the sender's cluster expects one of its members at the receiver's address.
     Expect(Expectation),
 }
 
@@ -102,23 +102,23 @@ pub(super) enum Answer {
     Noted,
 }
 
-/// A question as it is put over TLS.
+/// A request over TLS: the question and its credentials.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Asked {
     pub(super) question: Question,
     pub(super) proof: Option<Proof>,
-    /// Of `tenure member add`.
+    /// The join token from `tenure member add`.
     pub(super) token: Option<String>,
-    /// With `Adopt`: the keys of the new cluster's members, by their hashes.
+    /// For `Adopt`: the key hashes of the new cluster's members.
     pub(super) members: Vec<u128>,
 }
 
-/// An answer as it is given over TLS.
+/// A response over TLS.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Told {
     pub(super) answer: Answer,
     pub(super) proof: Option<Proof>,
-    /// With `Welcome`.
+    /// For `Welcome`: the members' keys and the new member's introduction.
     pub(super) met: Met,
 }
 
@@ -134,31 +134,31 @@ impl Told {
     }
 }
 
-/// Who asks.
+/// The sender of a request.
 #[derive(Debug, Clone, Copy)]
 struct Visitor {
-    /// The hash of the key that it has shown; `None` without TLS.
+    /// The hash of the key that it presented. `None` without TLS.
     key: Option<u128>,
-    /// It has the secret that this member has.
+    /// Whether it proved that it has this member's cluster secret.
     is_proven: bool,
 }
 
-/// A cheap handle.
+/// Handles requests to form or join a cluster. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Reception(Arc<Inner>);
 
 struct Inner {
     data: Arc<DataDir>,
     tasks: TaskSet,
-    /// Its place in the cluster is filled in from the identity.
+    /// This member's card. `Reception::card` fills in the cluster fields from the identity.
     card: Card,
-    /// It waits to be adopted by a founder.
+    /// Whether a founder may adopt this member into a new cluster.
     adoptable: bool,
     identity: watch::Sender<Identity>,
     pass: Pass,
     met: Mutex<BTreeMap<MemberId, Card>>,
     restore: Mutex<RestoreState>,
-    /// What another cluster said last.
+    /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
     consensus: OnceLock<Consensus>,
 }
@@ -169,19 +169,19 @@ impl fmt::Debug for Inner {
     }
 }
 
-/// What newcomers are judged by, and what they get from this member.
+/// This member's credentials, which it uses to check joining members and to endorse them.
 #[derive(Debug, Clone)]
 pub(super) struct Pass {
     pub(super) key: Arc<MemberKey>,
     pub(super) secret: Option<Secret>,
-    /// Nobody reaches this member without a certificate of its authority.
+    /// Whether the peer port requires a certificate from the members' CA.
     pub(super) is_by_authority: bool,
     pub(super) clock: Arc<dyn Clock>,
-    /// Of this process.
+    /// A random number that identifies this process.
     pub(super) session: u64,
 }
 
-/// Under which name and where this member is reached.
+/// This member's name and URLs.
 #[derive(Debug, Clone)]
 pub(super) struct Reachable {
     pub(super) name: String,
@@ -228,7 +228,7 @@ impl Reception {
         self.0.identity.borrow().clone()
     }
 
-    /// From now on newcomers are taken in.
+    /// Starts accepting join requests.
     pub(super) fn open(&self, consensus: Consensus) {
         self.0.consensus.get_or_init(|| consensus);
     }
@@ -257,18 +257,18 @@ impl Reception {
         self.0.met.lock().values().cloned().collect()
     }
 
-    /// The identity, once it is bound to a cluster.
+    /// Returns the identity if it is bound to a cluster.
     pub(super) fn adopted(&self) -> Option<Identity> {
         Some(self.identity()).filter(|identity| identity.cluster_id != 0)
     }
 
     pub(super) async fn wait_adopted(&self, within: Duration) {
         let mut identity = self.0.identity.subscribe();
-        // Whether it was adopted is looked at again by who waits.
+        // The result is not needed, because the caller checks `adopted` again.
         drop(tokio::time::timeout(within, identity.wait_for(|identity| identity.cluster_id != 0)).await);
     }
 
-    /// What was saved is now this member's identity.
+    /// Replaces the identity in memory. It must have been saved already.
     fn become_(&self, identity: Identity) {
         self.0.identity.send_replace(identity);
     }
@@ -293,7 +293,7 @@ impl Reception {
         Ok(())
     }
 
-    /// A cluster took this member in, under this number.
+    /// Saves that this member joined `cluster_id` as `node_id`, and returns the new identity.
     pub(super) async fn joined(&self, cluster_id: u64, node_id: MemberId, met: Met) -> Result<Identity, NodeError> {
         let identity = Identity { cluster_id, node_id, ..self.identity() };
         self.bind(identity.clone(), met).await?;
@@ -308,7 +308,7 @@ impl Reception {
         })
     }
 
-    /// Without TLS, question and answer are those that releases without it know.
+    /// Decodes, authenticates and answers a request. Plaintext requests use the wire format of releases without TLS.
     async fn hear(&self, question: &Bytes, key: Option<u128>) -> Result<Bytes, String> {
         let Pass { key: own, secret, .. } = &self.0.pass;
         let failed = |fault: crate::model::Fault| fault.to_string();
@@ -405,12 +405,12 @@ impl Reception {
         let Some(consensus) = self.0.consensus.get() else {
             return Err(format!("{} has not joined a cluster itself yet", self.0.card.name));
         };
-        // A member with new URLs asks like a newcomer, and may have come to the wrong address.
+        // A member with new URLs sends a join request too, and may have reached the wrong address.
         if card.begun && card.cluster_id != self.identity().cluster_id {
             return Err(format!("{} belongs to another cluster than {}", card.name, self.0.card.name));
         }
         let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
-        // While members know each other by numbers, one of them may be of a release that knows no keys.
+        // While members are identified by incarnation number, one of them may run a release without keys.
         let key = visitor.key.filter(|_| self.speaks_by_key(&members));
         let member = card.member(key);
         let is_known = members.values().any(|known| known.incarnation.is(member.incarnation));
@@ -432,7 +432,7 @@ impl Reception {
         members.get(&self.identity().node_id).is_some_and(|own| own.incarnation.key().is_some())
     }
 
-    /// Whether a newcomer may come in, and in whose place.
+    /// Checks that a new member may join. Returns the member id that its join token names, if it has one.
     async fn let_in(
         &self,
         token: Option<&str>,
@@ -455,7 +455,8 @@ impl Reception {
         Err("this cluster takes nobody in unasked: start the new member with the command that `tenure member add` prints, with the cluster's --cluster-secret-file, or with a certificate by --peer-tls-cert if all members have one".to_owned())
     }
 
-    /// What a newcomer needs until it has the membership, and for those that have not heard of it.
+    /// Builds what a new member needs until it has the membership: the members' keys, and an introduction for members
+    /// that do not know it yet.
     async fn introduce(&self, consensus: &Consensus, id: MemberId, key: u128) -> Result<Met, String> {
         let hears = async {
             while consensus.roster().get(id).and_then(|member| member.incarnation.key()) != Some(key) {

@@ -1,10 +1,9 @@
-//! What is left of a cluster that lost its quorum, as the beginning of a new one.
+//! Starts a new cluster from a surviving member's data after the quorum is lost.
 //!
-//! A surviving member's newest good snapshot and all of its log, committed or not, become a fresh data
-//! directory of a sole voter. Invariants: the old directory keeps what it holds; what the lost members
-//! had acknowledged and this one had not received is gone, so the revision rises as with a backup, and
-//! nobody owns anything any more. The new cluster has identities of its own: members of the old one that
-//! come back cannot talk to it.
+//! The member's newest good snapshot and its whole log, committed or not, become a fresh data directory with a single
+//! voter. Invariants: the old directory keeps its data. Writes that the lost members acknowledged but this one never
+//! received are gone, so the revision is bumped as in a restore, and nobody owns anything any more. The new cluster has
+//! new ids, so returning members of the old one cannot talk to it.
 
 use super::identity::DataDir;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, Target};
@@ -21,18 +20,18 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone)]
 pub struct RecoverReport {
-    /// Of the cluster that is left.
+    /// The id of the old cluster.
     pub cluster_id: u64,
     /// The newest log entry that was found.
     pub last_index: u64,
     pub last_term: u64,
-    /// What the old member held, and the new cluster's revision.
+    /// The old member's revision. `revision` is the new cluster's.
     pub found_revision: Revision,
     pub revision: Revision,
     pub keys: u64,
 }
 
-/// Makes the data directory `into` of a new cluster of one from that of a member which has ended.
+/// Creates the data directory `into` for a new single-member cluster from a stopped member's directory.
 ///
 /// # Errors
 /// If the old directory is in use, has no identity or is damaged, or the new one is not empty.

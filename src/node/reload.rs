@@ -1,7 +1,7 @@
-//! SIGHUP: reads the settings again and applies what may change while running.
+//! Reloads the settings on SIGHUP, and applies those that can change at runtime.
 //!
-//! Invariants: a file that is wrong anywhere changes nothing; each change is logged with what was
-//! before; what only a restart can change is named and stays as it is, also in `/v1/config`.
+//! Invariants: a file with any error changes nothing. Each change is logged with its old value. A change that needs a
+//! restart is logged but not applied, and `/v1/config` keeps showing the old value.
 
 use super::config::{self, Checked, ConfigError, KEYS, KeyDef, ShownSetting};
 use crate::raft::DiskStall;
@@ -14,13 +14,13 @@ use std::time::Duration;
 use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 
-/// How long the replicated quota may take to change.
+/// Timeout for changing the replicated quota.
 const QUOTA_WITHIN: Duration = Duration::from_secs(10);
 
-/// Gathers the settings anew, as they were gathered at the start.
+/// Reads the settings again from the same sources as at startup.
 pub type Reread = Box<dyn Fn() -> Result<Checked, ConfigError> + Send + Sync>;
 
-/// What follows the settings in effect.
+/// The components that a reload updates.
 pub(super) struct Parts {
     pub(super) settings: watch::Sender<Checked>,
     pub(super) auto_compact: watch::Sender<AutoCompact>,
@@ -28,7 +28,7 @@ pub(super) struct Parts {
     pub(super) logs: LogControl,
     pub(super) service: Service,
     pub(super) disk: DiskStall,
-    /// Who looks at files of its own again: certificates, and the audit log.
+    /// Wakes the tasks that reopen their own files: certificates and the audit log.
     pub(super) files: Vec<Arc<Notify>>,
 }
 
@@ -38,7 +38,7 @@ impl fmt::Debug for Parts {
     }
 }
 
-/// Runs until stopped.
+/// Reloads the settings on every SIGHUP until stopped.
 pub(super) async fn run(mut hangup: Signal, reread: Reread, parts: Parts) {
     while hangup.recv().await.is_some() {
         parts.files.iter().for_each(|one| one.notify_one());
@@ -107,7 +107,7 @@ impl Parts {
                 self.disk.set_abort_after(new.disk_stall_abort);
                 now.disk_stall_abort = new.disk_stall_abort;
             }
-            // Read from the settings in effect by the disk watch.
+            // The disk watcher reads this from the current settings.
             "disk-reserve-bytes" => now.disk_reserve_bytes = new.disk_reserve_bytes,
             _ => return Err("it has no way to change while running".to_owned()),
         }
@@ -128,7 +128,7 @@ pub(super) fn auto_compact(settings: &Checked) -> AutoCompact {
     }
 }
 
-/// The effective settings for people, each with where it came from.
+/// Returns the effective settings and their sources, for display.
 pub(super) fn shown(settings: &Checked) -> serde_json::Value {
     serde_json::json!({ "settings": settings.shown })
 }

@@ -1,7 +1,7 @@
-//! A forgotten password of root's is set anew by who has this host: whoever may open a socket in the data directory.
+//! Resets a forgotten root password through a Unix socket in the data directory.
 //!
-//! Invariants: nobody else can, over no port; one line with the password in, one line out; a member that does not listen
-//! so serves all the same.
+//! Invariants: only local users with access to that socket can do this, and no network port offers it. The request is
+//! one line with the password, and the response is one line. A member that cannot bind the socket still serves.
 
 use crate::model::ROOT;
 use crate::service::audit::{Came, Ending, Request};
@@ -13,16 +13,16 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
-/// Within the data directory.
+/// The socket's file name in the data directory.
 pub(super) const SOCKET: &str = "root.sock";
 const DONE: &str = "done";
 const LINE_BYTES_MAX: u64 = 8 << 10;
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// Runs until stopped.
+/// Serves the socket until stopped.
 pub(super) async fn run(data: PathBuf, service: Service) {
     let path = data.join(SOCKET);
-    // Of a process before: the directory is locked by this one.
+    // Any existing socket is stale, because this process holds the directory's lock.
     std::fs::remove_file(&path).ok();
     let listener = match UnixListener::bind(&path) {
         Ok(listener) => listener,
@@ -71,10 +71,10 @@ async fn answer(mut stream: UnixStream, service: &Service) -> io::Result<()> {
     stream.write_all((said + "\n").as_bytes()).await
 }
 
-/// Has the member that runs on this data directory set root's password.
+/// Asks the member that runs on this data directory to set root's password.
 ///
 /// # Errors
-/// None runs there, this user may not, or the member cannot.
+/// If no member runs there, this user has no access to the socket, or the member fails to set the password.
 pub async fn reset_root(data: &Path, password: &str) -> io::Result<()> {
     let asked = async {
         let mut stream = UnixStream::connect(data.join(SOCKET)).await?;

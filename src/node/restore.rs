@@ -30,9 +30,9 @@ pub use crate::machine::LeftOut;
 
 /// What an offline restore adds to the snapshot's revision.
 pub const REVISION_BUMP: Revision = 1_000_000_000;
-/// Values need not be at hand while an image is copied.
+/// A small cache is enough, because copying an image does not need values in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
-/// What `mkfs` leaves in the root of a volume is nobody's data.
+/// `mkfs` creates this in the root of a volume, so it does not count as data.
 const LOST_AND_FOUND: &str = "lost+found";
 
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub struct RestoreOptions {
     pub name: String,
 }
 
-/// How a fresh data directory is to be made.
+/// Options for creating a fresh data directory.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Plan {
@@ -103,15 +103,15 @@ impl Source {
 
 #[derive(Debug, Clone)]
 pub struct RestoreReport {
-    /// The revision of the snapshot, and of the restored store.
+    /// The snapshot's revision. `revision` is the restored store's.
     pub snapshot_revision: Revision,
     pub revision: Revision,
     pub keys: u64,
-    /// Of the file that was read.
+    /// The size of the snapshot file.
     pub bytes: u64,
 }
 
-/// What a snapshot file says about itself, after all of its checks have passed.
+/// A summary of a snapshot file that has passed all checks.
 #[derive(Debug, Clone)]
 pub struct SnapshotReport {
     pub revision: Revision,
@@ -138,7 +138,7 @@ pub enum RestoreError {
 }
 
 impl RestoreError {
-    /// Of the file that is read.
+    /// Converts a fault from reading the source.
     pub(super) fn reading(fault: Fault) -> Self {
         match fault {
             Fault::Corrupt { what, detail } => Self::BadSnapshot(format!("{what}: {detail}")),
@@ -146,13 +146,13 @@ impl RestoreError {
         }
     }
 
-    /// Of the directory that is written.
+    /// Converts a fault from writing the target directory.
     pub(super) fn writing(fault: &Fault) -> Self {
         Self::Io(fault.to_string())
     }
 }
 
-/// Checks every block and the digest of `file`, rebuilds its state in memory, and says what it holds.
+/// Verifies every block and the digest of `file`, rebuilds its state in memory, and returns a summary.
 ///
 /// # Errors
 /// If the file cannot be read or is damaged anywhere.
@@ -271,7 +271,7 @@ impl Target {
 }
 
 impl Drop for Target {
-    /// Errors are ignored: what stays behind only keeps the next restore from using this directory.
+    /// Ignores errors: leftover files only keep the next restore from using this directory.
     fn drop(&mut self) {
         drop(std::fs::remove_dir_all(self.scratch()));
         if self.is_complete {
@@ -289,7 +289,7 @@ impl Drop for Target {
     }
 }
 
-/// A directory that is missing or empty may be written; anything else is somebody's data.
+/// Fails unless the directory is missing or empty, so that no data is overwritten.
 fn refuse_non_empty(data_dir: &Path) -> Result<(), RestoreError> {
     let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
     let entries = match std::fs::read_dir(data_dir) {

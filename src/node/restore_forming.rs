@@ -125,7 +125,7 @@ impl Rules<'_> {
         Decision::Wait(format!("restored from a backup, and waiting for other members: {}", absent.join("; ")))
     }
 
-    /// Says why a member cannot be among the first voters.
+    /// Returns the reason why a peer cannot be one of the initial voters, if there is one.
     fn find_objection(&self, peer: &Peer) -> Option<String> {
         let Report { card, stage, label, .. } = &peer.report;
         let objection = match stage {
@@ -275,7 +275,7 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
         };
         mark.awaited.retain(|contact| !peers.iter().any(|peer| peer.contact == *contact && is_ours(&peer.report)));
         if !mark.origin.voters.is_empty() && members.contains_key(&own.node_id) {
-            // A named voter that is no member any more has been removed.
+            // A named voter that is no longer in the membership has been removed.
             mark.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
         }
         let is_overdue = asker.clock.monotonic().saturating_sub(began) > AWAITED_MAX;

@@ -32,7 +32,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// Makes a proof that is good only for the member with this key.
+    /// Creates a proof of this origin that is valid only for the member with this key.
     pub(super) fn prove(&self, key: u128) -> Option<Proof> {
         Secret::from_digest(self.secret).proof(key, key)
     }
@@ -125,7 +125,7 @@ impl Mark {
         self.awaited.iter().any(|contact| contact.name.as_deref() == Some(name))
     }
 
-    /// The peer URL that the restore's `--initial-cluster` gave to this member.
+    /// Returns the peer URL that the restore's `--initial-cluster` gave to this member.
     pub(super) fn voter_url(&self, name: &str) -> Option<&String> {
         self.origin.voters.iter().find(|(voter, _)| voter == name).map(|(_, url)| url)
     }

@@ -1,6 +1,6 @@
-//! A secret that the members of a cluster have in a file each, and prove to one another without telling it.
+//! The cluster secret. Each member reads it from a file, and proves to the others that it has it without revealing it.
 //!
-//! Invariant: a proof is good for the two keys that it is made for, so nobody in between can use it.
+//! Invariant: a proof is valid only for the two keys that it was made for, so a man in the middle cannot reuse it.
 
 use super::error::{NodeError, setting};
 use hmac::{Hmac, Mac};
@@ -8,7 +8,7 @@ use sha2::Sha256;
 use std::fmt;
 use std::path::Path;
 
-/// Who answers a call could try shorter ones until one fits the proof.
+/// The minimum length. Anybody who receives a proof could brute-force a shorter secret.
 const BYTES_MIN: usize = 16;
 
 pub(super) type Proof = [u8; 32];
@@ -27,7 +27,7 @@ impl Secret {
         Self(digest.to_vec())
     }
 
-    /// Without the white space around it, as editors leave it.
+    /// Reads the secret from a file, and trims the whitespace that editors leave around it.
     pub(super) fn read(path: &Path) -> Result<Self, NodeError> {
         let wrong = |why: String| setting(format!("cluster-secret-file: {}: {why}", path.display()));
         let bytes = crate::env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
@@ -47,7 +47,7 @@ impl Secret {
         Some(code)
     }
 
-    /// By who has the one key, for who has the other.
+    /// Creates a proof from the member with key `from` to the member with key `to`.
     pub(super) fn proof(&self, from: u128, to: u128) -> Option<Proof> {
         self.code(from, to).map(|code| code.finalize().into_bytes().into())
     }

@@ -1,7 +1,8 @@
-//! The keys of signed tokens: etcd's in files, an identity provider's by its description or in a file.
+//! Loads the keys for signed tokens. Keys for etcd-style JWTs come from files. An identity provider's keys come from
+//! its discovery document or from a file.
 //!
-//! Invariants: what was found last is kept on disk, so that a member that starts while the provider is away knows whom it
-//! knew; it is asked for keys at most once in ten seconds, however many tokens nobody knows the key of.
+//! Invariants: the last fetched keys are cached on disk, so a member that starts while the provider is down can still
+//! verify tokens. Keys are fetched at most once in ten seconds, however many tokens name an unknown key.
 
 use super::config::{Oidc, OwnTokenFiles};
 use super::error::{NodeError, setting};
@@ -19,18 +20,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Within the data directory.
+/// The key cache's file name in the data directory.
 const KEPT: &str = "oidc-keys.json";
-/// How often its keys are looked up without need: one that it gave up counts no longer than this.
+/// The regular refresh interval. A key that the provider has retired is accepted for at most this long.
 const LOOK: Duration = Duration::from_secs(600);
 const AGAIN: Duration = Duration::from_secs(10);
 const WITHIN: Duration = Duration::from_secs(3);
-/// Descriptions and key sets are some kilobytes long.
+/// Discovery documents and key sets are only a few kilobytes long.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// Anybody can start a sign-in, so the calls that it causes are bounded.
 const RELAYED_MAX: usize = 8;
 
-/// The keys that etcd's tokens are signed and verified by.
+/// Loads the keys that sign and verify etcd-style JWTs.
 pub(super) fn own_tokens(files: &OwnTokenFiles) -> Result<Arc<OwnTokens>, NodeError> {
     let failed = |problem: String| setting(format!("auth-token: {problem}"));
     let read = |path: &PathBuf| {
@@ -63,10 +64,10 @@ pub(super) struct Lookup {
 }
 
 impl Lookup {
-    /// With what is known already.
+    /// Creates the lookup with the keys from the configured file or the disk cache.
     ///
     /// # Errors
-    /// A file that is named cannot be read, or does not hold what it should.
+    /// If a configured file cannot be read or has invalid content.
     pub(super) fn new(oidc: Oidc, data_dir: &Path, clock: Arc<dyn Clock>) -> Result<Self, NodeError> {
         let Oidc { settings, keys: file, authorities } = oidc;
         let failed = |error: TlsError| setting(error.to_string());
@@ -108,7 +109,7 @@ impl Lookup {
         kept.keys.parse().ok().filter(|_| kept.issuer == self.provider.settings().issuer)
     }
 
-    /// Runs until stopped.
+    /// Refreshes the provider's keys until stopped.
     pub(super) async fn run(self, tasks: TaskSet) {
         let mut is_away = false;
         let mut looked_at = None;

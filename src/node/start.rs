@@ -39,7 +39,8 @@ pub(super) struct Ports {
     pub(super) config: Checked,
 }
 
-/// This comes first, because a port in use is the most common mistake and nothing has to be undone for it.
+/// Binds all ports. This comes first, because a port in use is the most common mistake and nothing has to be undone
+/// yet.
 pub(super) async fn bind_ports(config: Checked) -> Result<Ports, NodeError> {
     let address = config.listen_client;
     let mut listener =
@@ -70,12 +71,12 @@ pub(super) struct Node {
 pub(super) fn open_data_dir(config: Checked, metrics: Metrics) -> Result<Node, NodeError> {
     let data = Arc::new(DataDir::open(&config.data_dir)?);
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    // A disk that holds a write for longer than two election timeouts is too slow for a leader.
+    // A disk that stalls a write for longer than two election timeouts is too slow for a leader.
     let disk = DiskStall::new(clock.clone(), config.election_timeout.max * 2, config.disk_stall_abort);
     Ok(Node { config, clock, entropy: Arc::new(SystemEntropy), metrics, tasks: TaskSet::new(), disk, data })
 }
 
-/// The files and places that the settings name.
+/// The opened files and backup location that the settings name.
 pub(super) struct Files {
     pub(super) tls: Option<PortTls>,
     pub(super) audit_log: Option<audit::Output>,
@@ -114,7 +115,7 @@ pub(super) fn read_records(Node { config, entropy, data, .. }: &Node) -> Result<
     })
 }
 
-/// The means to call other members and to answer them.
+/// Everything needed to call other members and to answer them.
 pub(super) struct Peers {
     pub(super) port: Serving,
     door: Door,
@@ -122,7 +123,7 @@ pub(super) struct Peers {
     pub(super) asker: Asker,
     pub(super) tls: Option<PortTls>,
     pub(super) key: Arc<MemberKey>,
-    /// A random number that tells this process from another one with a copy of its data directory.
+    /// A random number that distinguishes this process from another one with a copy of its data directory.
     session: u64,
 }
 
@@ -165,7 +166,7 @@ pub(super) fn open_peer_port(
     Ok(Peers { port, door, reception, asker, tls, key, session })
 }
 
-/// This member's place in a cluster, with its opened log and snapshots.
+/// This member's cluster identity, with its opened log and snapshots.
 pub(super) struct Joined {
     formed: Formed,
     stores: Stores,
@@ -202,11 +203,11 @@ pub(super) struct Raft {
     pub(super) lessor: Arc<Lessor>,
     pub(super) hubs: Hubs,
     pub(super) identity: Identity,
-    /// This start has founded a cluster of one.
+    /// Whether this start founded a cluster of one.
     pub(super) founds_alone: bool,
 }
 
-/// Starts Raft and lets the other members in. A member that is alone also waits until it has applied its log.
+/// Starts Raft and accepts traffic from other members. A single member also waits until it has applied its log.
 pub(super) async fn start_raft(node: &Node, peers: &Peers, joined: Joined) -> Result<Raft, NodeError> {
     let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
     let Peers { port, door, reception, asker, key, session, .. } = peers;

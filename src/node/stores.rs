@@ -1,4 +1,4 @@
-//! Opens what is on disk: the log, the snapshots, and the engine under the history.
+//! Opens the on-disk state: the log, the snapshots, and the storage engine that holds the history.
 
 use super::error::{NodeError, io_error};
 use super::identity::DataDir;
@@ -46,7 +46,8 @@ pub(super) fn open(
     };
     let snapshots = SnapshotStore::giving_way(disk.clone(), data.snapshot(), Courtesy { give_way, take_turns })?;
     let (wal, recovered) = std::thread::scope(|scope| {
-        // The store remembers what it finds, be it damage, for who loads the state.
+        // Verify the newest snapshot in parallel. The store caches the result, including damage, for when the state is
+        // loaded.
         scope.spawn(|| drop(snapshots.newest_verified()));
         Wal::open(disk, options)
     })?;
@@ -65,7 +66,7 @@ pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, F
     result
 }
 
-/// Every store gets a fresh engine: what an earlier run left in `state/` is wiped first.
+/// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
 fn new_store(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
     let fatal = fatal::handler();
     let factory = SledFactory::new(data.state())?;
@@ -107,7 +108,8 @@ impl Observer for WriteTimes {
 
     fn finished(&self, bytes: usize) {
         self.stall.write_ended();
-        // The time includes `write`, where a frozen or throttled disk blocks. Upkeep of files has no bytes, and is no flush.
+        // The time includes `write`, where a frozen or throttled disk blocks. File maintenance reports 0 bytes and is
+        // not a flush.
         if let Some(begun) = self.begun.lock().take().filter(|_| bytes > 0) {
             self.metrics.wal_fsync.observe(self.clock.monotonic().saturating_sub(begun).as_secs_f64());
         }

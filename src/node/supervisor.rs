@@ -1,8 +1,8 @@
-//! What the service manager that started this process hears of it, by systemd's protocol (`sd_notify`): that the
-//! member serves, that it lives, and that it stops. Without `NOTIFY_SOCKET` nothing is said.
+//! Notifies the service manager through systemd's `sd_notify` protocol: ready, watchdog and stopping. Does nothing
+//! without `NOTIFY_SOCKET`.
 //!
-//! Invariants: a start that only others can complete counts as done after a while; one that is still at work is not
-//! ended by the manager's limit of time; a manager that does not listen stops nothing here.
+//! Invariants: a start that is only waiting for other members is reported as ready after a while. A start that is still
+//! working does not hit the manager's timeout. An unresponsive manager does not stop the member.
 
 use crate::env::TaskSet;
 use crate::service::Service;
@@ -17,28 +17,28 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How long a start waits for other members. They may be the next to be started, by somebody who waits for this one.
+/// How long a start waits for other members before it reports ready. Whoever starts them may be waiting for this one.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The manager lets a start go on for so long after it has heard that it is at work.
+/// The extension of the start timeout that we request from the manager.
 const AT_WORK: Duration = super::error::RECOVERY;
-/// A start that takes no longer is not spoken of.
+/// A start that finishes within this time requests no extension.
 const QUICK: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 const READ: Duration = Duration::from_secs(1);
-/// How often a message is offered to a manager that has no room for it.
+/// How many times we try to send a message while the manager's socket buffer is full.
 const OFFERS: usize = 20;
 
 #[derive(Debug, Clone)]
 pub(super) struct Supervisor {
     socket: Option<SocketAddr>,
-    /// It ends a process that it has not heard of for so long.
+    /// The watchdog timeout. The manager kills a process that is silent for this long.
     watchdog: Option<Duration>,
-    /// The manager has heard that the start is done.
+    /// Whether the manager has been notified that the start is complete.
     has_started: Arc<AtomicBool>,
 }
 
 impl Supervisor {
-    /// Of this process; from now on it hears that the runtime runs.
+    /// Finds this process's service manager, and starts the watchdog and start-timeout tasks.
     pub(super) async fn meet(tasks: &TaskSet) -> Self {
         let supervisor = Self::found_in(|name| std::env::var_os(name));
         tasks.spawn_until_stop("watchdog", supervisor.clone().keep_alive());
@@ -53,13 +53,13 @@ impl Supervisor {
             let known = address(name.as_bytes());
             known.inspect_err(|error| tracing::warn!(%error, ?name, "NOTIFY_SOCKET: no such socket can be used")).ok()
         });
-        // Whoever inherits the variables from a process that is watched is not meant.
+        // Ignore watchdog variables that were inherited from another process.
         let is_meant = variable("WATCHDOG_PID").is_none() || number("WATCHDOG_PID") == Some(std::process::id().into());
         let watchdog = number("WATCHDOG_USEC").filter(|micros| is_meant && *micros > 0).map(Duration::from_micros);
         Self { socket, watchdog, has_started: Arc::default() }
     }
 
-    /// Most starts are done before.
+    /// Asks the manager to extend the start timeout, unless the start finishes within `QUICK`, as most do.
     async fn ask_for_time(self) {
         sleep(QUICK).await;
         if !self.has_started.load(Ordering::Relaxed) {
@@ -75,7 +75,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits for what takes other members, and says after a while that the start is done as far as it depends on this one.
+    /// Awaits a step that depends on other members. After `PATIENCE`, reports ready to the manager and keeps waiting.
     pub(super) async fn patiently<T>(&self, others: impl Future<Output = T>) -> T {
         let mut others = pin!(others);
         if let Ok(done) = timeout(PATIENCE, &mut others).await {
@@ -86,7 +86,7 @@ impl Supervisor {
         others.await
     }
 
-    /// From when the member takes requests until it stops.
+    /// Notifies the manager when the member is ready to serve, and again when it stops.
     pub(super) async fn accompany(self, service: Service) {
         if self.socket.is_none() {
             return;
@@ -109,7 +109,7 @@ impl Supervisor {
                 self.has_started.store(true, Ordering::Relaxed);
                 return self.say("READY=1\nSTATUS=Serving").await;
             }
-            // It catches up with its leader, which a restart would only begin anew.
+            // The member is catching up with the leader. A restart would only make it start over.
             self.say(&at_work()).await;
             sleep(PAUSE).await;
         }
@@ -120,7 +120,7 @@ impl Supervisor {
         for _ in 0..OFFERS {
             match send(state, socket) {
                 Ok(()) => return,
-                // Not by blocking, or this member would stand with its manager.
+                // Retry instead of blocking, so that a hung manager does not hang this member.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(PAUSE).await,
                 Err(error) => return tracing::warn!(%error, state, "the service manager cannot be told"),
             }
@@ -133,7 +133,7 @@ fn at_work() -> String {
     format!("EXTEND_TIMEOUT_USEC={}\nSTATUS=Starting", AT_WORK.as_micros())
 }
 
-/// A path, or with `@` before it a name that is in no file system.
+/// Parses a socket address: a path, or an abstract socket name after `@`.
 fn address(name: &[u8]) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = name.strip_prefix(b"@") {

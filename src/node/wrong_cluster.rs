@@ -19,14 +19,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// In the data directory of a store that has stopped serving. It holds the reason.
+/// A marker file in the data directory of a store that has stopped serving. It holds the reason.
 const FILE: &str = "WRONG-CLUSTER";
 const VISIT_EVERY: Duration = Duration::from_millis(500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The alarm of a store that goes on serving ends after this long without a visit.
 const ALARM_LASTS: Duration = Duration::from_secs(15);
 
-/// Runs until stopped.
+/// Tells whatever listens at each unreachable member's address which member we expect there. Runs until stopped.
 pub(super) async fn visit_silent_members(consensus: Consensus, asker: Asker, cluster_id: u64) {
     loop {
         tokio::time::sleep(VISIT_EVERY).await;
@@ -34,13 +34,14 @@ pub(super) async fn visit_silent_members(consensus: Consensus, asker: Asker, clu
             // Usually nobody listens there.
             asker.ask(&peer_url, Question::Expect(Expectation { cluster_id, name })).await.ok();
         };
-        // The address of a member that has never joined may be a typing error, and somebody else's store.
+        // Skip members that have never joined: the address may be a typo that points to somebody else's store.
         let silent = list_silent_members(&consensus).await.into_iter();
         join_all(silent.filter(|member| !member.incarnation.is_expected()).map(visit)).await;
     }
 }
 
-/// The leader visits. Without one, everybody does.
+/// Returns the unreachable members that this member should visit. The leader does the visits, or every member if there
+/// is none.
 async fn list_silent_members(consensus: &Consensus) -> Vec<Member> {
     if let Some(states) = consensus.roster().local_states() {
         return states.into_iter().filter(|state| !state.in_reach).map(|state| state.member).collect();
@@ -55,7 +56,7 @@ async fn list_silent_members(consensus: &Consensus) -> Vec<Member> {
 /// Returns why this store stopped serving in an earlier run, if it did.
 ///
 /// # Errors
-/// The settings now name a cluster. They would be ignored, because the directory is not empty.
+/// If the settings now name a cluster. They would be ignored, because the directory is not empty.
 pub(super) fn load_reason(data_dir: &Path, forming: &Forming) -> Result<Option<String>, NodeError> {
     let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
     if *forming != Forming::Alone {
@@ -68,7 +69,7 @@ pub(super) fn load_reason(data_dir: &Path, forming: &Forming) -> Result<Option<S
     Ok(Some(reason))
 }
 
-/// Acts on the visits of another cluster.
+/// Raises an alarm or stops serving when another cluster expects one of its members at this address.
 pub(super) struct Guard {
     pub(super) reception: Reception,
     pub(super) consensus: Consensus,

@@ -1,8 +1,8 @@
-//! One cluster under load through fault after fault, until enough has happened; then the verdict.
+//! Injects one fault after another into a cluster under load until the run's targets are met, then checks the history.
 //!
-//! What is enough comes from the environment (`scripts/chaos.sh` sets it): `TENURE_CHAOS_SECONDS`,
-//! `_OPS`, `_FAULTS`, `_LEADERS`, `_CUTS`, all of which must be reached, within `_MAX_SECONDS`; the
-//! members are `_MEMBERS`, the clients `_CLIENTS`, each with `_PACE_MS` between its operations at least.
+//! The targets come from the environment (`scripts/chaos.sh` sets them): `TENURE_CHAOS_SECONDS`, `_OPS`, `_FAULTS`,
+//! `_LEADERS` and `_CUTS`. All must be reached within `_MAX_SECONDS`. `_MEMBERS` and `_CLIENTS` set the number of
+//! members and clients, and `_PACE_MS` the minimum time between a client's operations.
 
 use super::fleet::Fleet;
 use super::load::Load;
@@ -18,11 +18,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-/// Operations that must complete from a fault's strike to the end of its window.
+/// How many operations must complete between a fault's start and the end of its window.
 const WINDOW_OPS: u64 = 50;
 const WINDOW_WITHIN: Duration = Duration::from_secs(45);
-/// After a fault has ended, all members serve again within this, also where the machine does much else; how long it
-/// took is in the table.
+/// All members must serve again this soon after a fault ends, even on a busy machine. The report shows the outages.
 const WELL_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -43,7 +42,7 @@ struct Tally {
     void: Vec<String>,
 }
 
-/// A window that counts or not, for the outages later: when it was, by the journals' clock.
+/// The time span of one fault, counted or not, on the journals' clock. Used to attribute outages to faults.
 #[derive(Debug)]
 struct Window {
     fault: Fault,
@@ -157,7 +156,7 @@ impl Campaign {
     }
 }
 
-/// The longest time without a write acknowledged that touches each kind's windows, and in all.
+/// Returns the longest gap between acknowledged writes, for each kind of fault and overall.
 fn outages(written: &mut [u64], windows: &[Window]) -> (BTreeMap<Fault, Duration>, Duration) {
     written.sort_unstable();
     let mut by_fault = BTreeMap::new();
@@ -165,7 +164,7 @@ fn outages(written: &mut [u64], windows: &[Window]) -> (BTreeMap<Fault, Duration
     for pair in written.windows(2) {
         let gap = pair[1] - pair[0];
         longest = longest.max(gap);
-        // Short ones are no outages, and there are very many of them.
+        // Skip gaps under 20 ms: they are not outages, and there are very many of them.
         if gap < 20_000_000 {
             continue;
         }
@@ -183,7 +182,7 @@ fn campaign(name: &str, enough: Enough) {
     let members = env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3);
     let clients = env_number("TENURE_CHAOS_CLIENTS").unwrap_or(18);
     let pace = Duration::from_millis(env_number("TENURE_CHAOS_PACE_MS").unwrap_or(10));
-    // Small snapshots, so that faults also hit their writing, the log's purge and catching up by one.
+    // Snapshot often, so that faults also hit snapshot writes, log purges and catch-up by snapshot.
     let flags = ["--snapshot-bytes=256KiB", "--disk-reserve-bytes=64MiB", "--disk-stall-abort=20s"];
     let fleet = Fleet::start_with_everything(members, &flags);
     let load = Load::start(&fleet.view, clients, pace, seed);
@@ -209,13 +208,13 @@ fn campaign(name: &str, enough: Enough) {
         failures.push(why);
         0
     });
-    // The account must reach what was last acknowledged.
+    // Wait until the witness has recorded the last acknowledged revision.
     let last = journal.ops.iter().filter_map(|op| op.answer.revision()).max().unwrap_or(1);
     let patience = Instant::now() + WELL_WITHIN;
     while witness.position() < last && Instant::now() < patience {
         std::thread::sleep(Duration::from_millis(20));
     }
-    // Unknown operations may still be applied until the members are level.
+    // Operations with an unknown outcome may still be applied until the members have caught up.
     std::thread::sleep(Duration::from_secs(3));
     let testimony = witness.end();
     let hash = one_state(&mut fleet, &testimony.log).unwrap_or_else(|why| {
@@ -281,7 +280,7 @@ fn campaign(name: &str, enough: Enough) {
     eprintln!("{name}: PASSED");
 }
 
-/// The short form draws a few kinds of fault. The long one has time for all of them.
+/// The short run picks a few kinds of fault at random. The long run has time for all of them.
 #[test]
 fn faults_break_no_promise() {
     let _machine = machine();

@@ -1,5 +1,5 @@
-//! Correctness bugs that etcd had, by their issue numbers, where a cluster of processes is the cheapest
-//! place to look for them. (#17247, #17780, #18667 and #19179 are tests of the machine and of watches.)
+//! Regression tests for correctness bugs that etcd had, named by etcd's issue numbers. These are the ones that are
+//! easiest to test with real processes. (#17247, #17780, #18667 and #19179 are in the state machine and watch tests.)
 
 use super::fleet::Fleet;
 use super::http::Client;
@@ -17,7 +17,7 @@ fn isolate(fleet: &Fleet, slot: usize, rule: Rule) {
     fleet.net.set(&others.flat_map(|other| [(me, other), (other, me)]).collect::<Vec<_>>(), rule);
 }
 
-/// Transactions on two keys, through this member.
+/// Runs `count` two-key transactions through this member.
 fn transfer(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
     let mut client = fleet.client(slot, Duration::from_secs(5));
     for number in 0..count {
@@ -25,7 +25,7 @@ fn transfer(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
             r#"{{"then":[{{"put":{{"key":"{tag}/a","value":"{number}"}}}},{{"put":{{"key":"{tag}/b/{number}","value":"x"}}}}]}}"#
         );
         let answer = client.request("POST", "/v1/txn", &[("content-type", "application/json")], body.as_bytes());
-        // Only that much is done matters here.
+        // The outcome does not matter here, only the load.
         drop(answer);
     }
 }
@@ -57,7 +57,7 @@ fn issue_14370_a_single_member_keeps_what_it_has_answered() {
     for round in 0..8 {
         let key = format!("k/{round}");
         let revision = fleet.put(0, &key, "x");
-        // At once, so that nothing but the answered flush can have saved it.
+        // Crash immediately, so that only a flush before the response can have saved the write.
         if fleet.has_disks() {
             fleet.cut_power(&[0]).unwrap();
         } else {
@@ -79,7 +79,7 @@ fn issues_14685_and_20271_a_snapshot_installed_amid_maintenance_is_whole() {
         let slot = (fleet.leader().0 + 1) % 3;
         let others = [(slot + 1) % 3, (slot + 2) % 3];
         isolate(&fleet, slot, Rule::Lose);
-        // Enough for several snapshots of what is there, so that the log is purged.
+        // Write enough for several snapshots, so that the log is purged.
         for number in 0..160 {
             let revision = fleet.put(others[number % 2], &format!("k/{}/{round}", number % 40), &"x".repeat(2_000));
             if number % 10 == 9 {
@@ -100,7 +100,7 @@ fn issues_14685_and_20271_a_snapshot_installed_amid_maintenance_is_whole() {
     assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
 }
 
-/// A second snapshot is on its way before the first has been installed.
+/// A second snapshot is in flight before the first has been installed.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
@@ -113,7 +113,7 @@ fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
         for number in 0..40 {
             fleet.put(other, &format!("k/{round}/{number}"), &"x".repeat(2_000));
         }
-        // Long enough for a snapshot to set out, and mostly not for it to arrive.
+        // Long enough for a snapshot transfer to start, but usually not to finish.
         fleet.net.heal();
         std::thread::sleep(Duration::from_millis(60 * round));
         isolate(&fleet, slot, if round % 2 == 0 { Rule::Lose } else { Rule::Hold });
@@ -126,7 +126,7 @@ fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
     assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
 }
 
-/// A read must not be answered by a barrier from before the election that it waited through.
+/// A read that waited through an election must not be answered using a read barrier from before it.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
@@ -141,7 +141,7 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
         std::thread::spawn(move || {
             let mut slot = 0;
             for value in 1..u64::MAX {
-                // Until it is certain: then every later read must see it.
+                // Retry until the write is acknowledged. After that, every read must see it.
                 let key = format!("n{value}");
                 loop {
                     if over.load(Ordering::SeqCst) {
@@ -183,7 +183,7 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
     for round in 0..8_u64 {
         let (leader, _) = fleet.leader();
         fleet.pause(leader);
-        // About an election's time: some end before it, some after, some amid.
+        // Pause for about an election timeout, so that pauses end before, during and after elections.
         std::thread::sleep(Duration::from_millis(350 + 150 * round));
         fleet.resume(leader);
         let target = floor.load(Ordering::SeqCst) + 3;
@@ -201,8 +201,8 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
     assert!(reads > 50 && written > 20, "too little happened");
 }
 
-/// A leader that stood still takes nothing for ended that others have kept alive meanwhile, and renews
-/// nothing by itself.
+/// A leader that was paused must not expire leases that were renewed elsewhere meanwhile, and must not renew any on its
+/// own.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lease() {
@@ -225,7 +225,7 @@ fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lea
         let status = fleet.json(other, "/v1/status")?;
         (status["term"].as_u64() > Some(term) && status["leader"].is_string()).then_some(())
     });
-    // One is ended by the new leader, the other kept for longer than the old one's clock allows.
+    // The new leader revokes one lease. The other is renewed past its deadline on the old leader's clock.
     let revoked = fleet.ask(other, "DELETE", "/v1/leases/a2", Duration::from_secs(5));
     assert_eq!(revoked.map(|answer| answer.status), Some(200));
     let address = fleet.view.address(leader);
@@ -255,7 +255,7 @@ fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lea
     fleet.one_hash(&[0, 1, 2]);
 }
 
-/// openraft #2080: two members that do not hear each other, but a third, go on.
+/// openraft #2080: the cluster keeps working when two members cannot reach each other but both reach a third.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_partial_partition_does_not_stop_the_cluster() {
@@ -267,7 +267,7 @@ fn a_partial_partition_does_not_stop_the_cluster() {
         let before = fleet.net.touched();
         fleet.net.set(&[(one, two), (two, one)], Rule::Hold);
         for number in 0..20 {
-            // Through whichever member leads or reaches one that does.
+            // Write through any member that is the leader or can reach it.
             let slot = (leader + number) % 3;
             let target = format!("/v1/kv/k/{round}/{number}?timeout=2s");
             eventually("written through some member", Duration::from_secs(15), || {

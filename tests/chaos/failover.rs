@@ -1,8 +1,8 @@
-//! How long writes stand still, and that nobody is told of a failure without need: the leader is
-//! killed, hands over, every member is restarted in turn, and nothing at all happens under full load.
+//! Measures how long writes stall, and checks that no request fails needlessly: when the leader is killed, during a
+//! leadership transfer, during a rolling restart, and under full load without faults.
 //!
-//! Times are judged by their middle where there are few of them, by their 99th percentile where there
-//! are enough for one (`TENURE_KILLS=50`, `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
+//! Small samples are judged by their median, and large enough ones by their 99th percentile (`TENURE_KILLS=50`,
+//! `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
 
 use super::fleet::{Fleet, View};
 use super::http::{Client, Lost, Response};
@@ -12,27 +12,27 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// What a write that stands still may take after the leader has died.
+/// How long writes may stall after the leader has died.
 const RESUMED_WITHIN: Duration = Duration::from_millis(1_500);
 const HANDED_OVER_WITHIN: Duration = Duration::from_millis(50);
 const GIVE_UP: Duration = Duration::from_secs(30);
 
-/// What became of the writes of one writer.
+/// The outcomes of one writer's writes.
 #[derive(Debug, Default)]
 struct Writes {
-    /// When each was acknowledged.
+    /// When each write was acknowledged.
     acknowledged: Vec<Instant>,
     /// Keys that were acknowledged.
     keys: Vec<String>,
-    /// Attempts after which the write was tried again, and why.
+    /// The attempts that had to be retried, with the reasons.
     repeated: Vec<String>,
-    /// Writes that nobody acknowledged in the end.
+    /// The writes that were never acknowledged.
     failed: Vec<String>,
     slowest: Duration,
 }
 
-/// Writers that go to another member when one refuses or does not answer, as a client is to do: with
-/// an idempotency key, so that repeating is safe.
+/// Writers that fail over to another member on an error or timeout, as a client should. They use idempotency keys, so
+/// retries are safe.
 struct Writers {
     stopping: Arc<AtomicBool>,
     count: Arc<AtomicU64>,
@@ -108,7 +108,7 @@ fn write(view: &View, writer: usize, tag: &str, stopping: &AtomicBool, done: &At
     writes
 }
 
-/// Every one of these keys is there, by a linearizable listing through this member.
+/// Asserts that all of these keys exist, using a linearizable listing through this member.
 fn all_there(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
     let mut there = BTreeSet::new();
     let mut cursor = String::new();
@@ -126,7 +126,7 @@ fn all_there(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
     assert!(lost.is_empty(), "VIOLATION: acknowledged and lost: {lost:?}");
 }
 
-/// The longest time between two acknowledgements, from just before `from` on.
+/// Returns the longest gap between two acknowledgements that overlaps the time from `from` to `to`.
 fn gap(acknowledged: &[Instant], from: Instant, to: Instant) -> Duration {
     let pairs = acknowledged.windows(2).filter(|pair| pair[1] >= from && pair[0] <= to);
     pairs.map(|pair| pair[1] - pair[0]).max().expect("writes went on")
@@ -155,7 +155,7 @@ fn writes_go_on_soon_after_the_leader_is_killed() {
         writers.await_some(30);
         let killed = Instant::now();
         fleet.kill(leader);
-        // All writers are at members that live by now, and go on.
+        // By now the writers have failed over to live members.
         writers.await_some(30);
         let resumed = Instant::now();
         let writes = writers.stop();
@@ -198,7 +198,7 @@ fn a_planned_hand_over_fails_no_request_and_is_hardly_felt() {
     }
     let (half, most) = (middle(&mut times), percentile_99(&mut times));
     eprintln!("{rounds} hand-overs: writes stood still for {half:?} in the middle, {most:?} at most (p99)");
-    // Few of them, on a machine that also builds and tests, are only held to the order of magnitude.
+    // A small sample on a machine that also builds and tests is only checked for its order of magnitude.
     let bound = if rounds >= 30 { HANDED_OVER_WITHIN } else { 5 * HANDED_OVER_WITHIN };
     assert!(half <= bound, "{times:?}");
 }
@@ -227,7 +227,7 @@ fn a_rolling_restart_under_load_fails_no_write() {
         writes.slowest
     );
     assert!(writes.failed.is_empty(), "{:?}", writes.failed);
-    // A graceful end is no outage: what is refused or cut off is done elsewhere at once.
+    // A graceful stop is not an outage: rejected or interrupted requests succeed at once on another member.
     assert!(writes.slowest < Duration::from_secs(3), "{:?}: {:?}", writes.slowest, writes.repeated);
     for slot in 0..3 {
         all_there(&fleet, slot, "rolling", &writes.keys);
@@ -255,7 +255,7 @@ fn full_load_brings_no_election() {
     assert!(writes.keys.len() > 500, "that was no load");
 }
 
-/// Whoever is cut off from the others says so, and never answers from what it has.
+/// A partitioned member must return an error, never answer from its own stale state.
 #[test]
 fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
     let _machine = machine();
@@ -275,7 +275,7 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
         .flat_map(|number| [(numbers[leader], *number), (*number, numbers[leader])])
         .collect();
     fleet.net.set(&cut, super::proxy::Rule::Hold);
-    // Reads are asked for all the while that the others elect and write.
+    // Keep reading from the old leader while the others elect a new one and write.
     let address = fleet.view.address(leader);
     let (over, stale) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
     let readers: Vec<_> = (0..4)
@@ -312,8 +312,8 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
     assert!(bad.is_none(), "VIOLATION: a stale read: {bad:?}");
 }
 
-/// The first batch of a cluster comes while its leader can ask nobody else for the time. If it began its term
-/// without, the next leader's would step from then to today, and requests must not be so much older for that.
+/// The cluster's first batch arrives while the leader cannot ask any other member for the time. If it started its term
+/// without the time, the next leader's log time would jump to today, and that jump must not age earlier requests.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_repetition_is_known_though_the_first_term_began_in_a_standstill() {
@@ -324,7 +324,7 @@ fn a_repetition_is_known_though_the_first_term_began_in_a_standstill() {
     others.iter().for_each(|slot| fleet.pause(*slot));
     let first = std::thread::scope(|scope| {
         let writer = scope.spawn(|| fleet.put(leader, "once", "x"));
-        // Longer than a member is waited for that is asked for the time.
+        // Longer than the leader waits for a member to report its time.
         std::thread::sleep(Duration::from_millis(1_500));
         others.iter().for_each(|slot| fleet.resume(*slot));
         writer.join().unwrap()

@@ -1,6 +1,5 @@
-//! The members under test: real processes in numbered slots, each with a disk of its own where that
-//! can be had, and with every connection between them through [`Net`]. Only the nemesis changes it;
-//! clients see [`View`].
+//! The members under test: real processes in numbered slots, each with its own disk where possible. Every connection
+//! between them goes through `Net`. Only the nemesis changes the fleet, and clients see it through `View`.
 
 use super::eventually;
 use super::http::{Client, Response};
@@ -22,7 +21,7 @@ use tempfile::TempDir;
 const DISK_BYTES: u64 = 1 << 30;
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// Where the members are, for clients. A life is one process of one member.
+/// The clients' view of the members: each slot's address and life. A life is one process of one member.
 #[derive(Debug)]
 pub(crate) struct View {
     slots: Vec<(Mutex<SocketAddr>, AtomicU64)>,
@@ -44,15 +43,15 @@ impl View {
 
 #[derive(Debug)]
 struct Member {
-    /// Its number; it is called `n` and that.
+    /// The member's number. Its name is `n` followed by this number.
     number: usize,
     child: Option<Child>,
     client: SocketAddr,
     peer: SocketAddr,
-    /// What others are told.
+    /// The advertised peer URL.
     url: String,
     forming: Vec<String>,
-    /// What its wall clock is moved by is in this file, if that is possible here.
+    /// The file that holds its wall-clock offset, if libfaketime is available.
     clock: Option<PathBuf>,
     output: PathBuf,
     data: PathBuf,
@@ -66,11 +65,11 @@ pub(crate) struct Fleet {
     pub(crate) view: Arc<View>,
     pub(crate) net: Net,
     flags: Vec<String>,
-    /// What is launched from now on.
+    /// The binary that future launches use.
     pub(crate) binary: PathBuf,
     next: usize,
     lives: u64,
-    /// Of members that were removed, too.
+    /// The log files of all members, including removed ones.
     outputs: Vec<PathBuf>,
     with_disks: bool,
     with_clocks: bool,
@@ -82,18 +81,18 @@ pub(crate) fn binary() -> PathBuf {
 }
 
 impl Fleet {
-    /// So many members, ready. `with_disks`: each on a disk of its own whose power can be cut, if that
-    /// is possible here.
+    /// Starts `count` members and waits until they are ready. With `with_disks`, each gets its own disk whose power can
+    /// be cut, if this machine supports that.
     pub(crate) fn start(count: usize, flags: &[&str], with_disks: bool) -> Self {
         Self::start_as(binary(), count, flags, with_disks, false)
     }
 
-    /// So many members of another version.
+    /// Starts `count` members with another binary.
     pub(crate) fn start_of(binary: PathBuf, count: usize) -> Self {
         Self::start_as(binary, count, &[], false, false)
     }
 
-    /// The same for a campaign: with clocks that can be stepped, too.
+    /// Starts members for a campaign, with their own disks and adjustable clocks.
     pub(crate) fn start_with_everything(count: usize, flags: &[&str]) -> Self {
         let wanted = std::env::var("TENURE_CHAOS_ONLY").map_or(true, |only| only.contains("Clock"));
         if wanted && find_faketime().is_none() {
@@ -178,13 +177,13 @@ impl Fleet {
         self.with_clocks
     }
 
-    /// Moves a member's wall clock, as `+3600`; takes effect within a second.
+    /// Sets a member's wall-clock offset, such as `+3600`. Takes effect within a second.
     pub(crate) fn step_clock(&self, slot: usize, by: &str) {
         let clock = self.members[slot].clock.as_ref().expect("asked only where there are clocks");
         std::fs::write(clock, by).expect("the clock's file");
     }
 
-    /// Day and hour by a member's wall clock: by the line that it logs when it is told to read its settings again.
+    /// Returns the day and hour on a member's wall clock. Reads them from the line that it logs on SIGHUP.
     pub(crate) fn hour(&self, slot: usize) -> Option<String> {
         let output = &self.members[slot].output;
         let before = read(output).len();
@@ -218,7 +217,7 @@ impl Fleet {
         child.is_some_and(|child| child.try_wait().expect("the child can be asked").is_none())
     }
 
-    /// Starts a member's process and waits for nothing.
+    /// Starts a member's process without waiting for it.
     pub(crate) fn launch(&mut self, slot: usize) {
         let (flags, member) = (self.flags.clone(), &mut self.members[slot]);
         assert!(member.child.is_none(), "n{} runs already", member.number);
@@ -242,7 +241,7 @@ impl Fleet {
         (answer.status == 200).then(|| answer.json())
     }
 
-    /// Waits until every member answers linearizable reads and knows a leader; `Err` says who does not.
+    /// Waits until every member knows a leader and answers linearizable reads. The error names a member that does not.
     pub(crate) fn await_ready(&mut self, within: Duration) -> Result<(), String> {
         let deadline = Instant::now() + within;
         for slot in 0..self.count() {
@@ -259,7 +258,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Leader and term by the newest account that a running member gives.
+    /// Returns the leader's slot and term, according to the member that reports the highest term.
     pub(crate) fn leadership(&mut self) -> Option<(usize, u64)> {
         let mut newest: Option<(u64, String)> = None;
         for slot in 0..self.count() {
@@ -276,7 +275,7 @@ impl Fleet {
         Some((slot, term))
     }
 
-    /// The leader's slot and its term, once there is one.
+    /// Waits for a leader, and returns its slot and term.
     pub(crate) fn leader(&mut self) -> (usize, u64) {
         eventually("a leader is known", READY_WITHIN, || self.leadership())
     }
@@ -286,7 +285,7 @@ impl Fleet {
         kill_process(Pid::from_child(child), signal).expect("the child is there");
     }
 
-    /// SIGKILL; whether it had been running until then.
+    /// Sends SIGKILL. Returns whether the member was still running.
     pub(crate) fn kill(&mut self, slot: usize) -> bool {
         let running = self.is_running(slot);
         let member = &mut self.members[slot];
@@ -297,7 +296,7 @@ impl Fleet {
         running
     }
 
-    /// SIGSTOP, and no thread runs any more on return.
+    /// Sends SIGSTOP and waits until every thread has stopped.
     pub(crate) fn pause(&self, slot: usize) {
         self.signal(slot, Signal::STOP);
         let tasks = self.tasks(slot);
@@ -315,18 +314,18 @@ impl Fleet {
         format!("/proc/{}/task", child.id()).into()
     }
 
-    /// Whether a thread waits for its disk without being interruptible.
+    /// Returns whether a thread is in uninterruptible disk sleep.
     pub(crate) fn is_stuck(&self, slot: usize) -> bool {
         states(&self.tasks(slot)).contains(&'D')
     }
 
-    /// SIGTERM, and the end of the process.
+    /// Sends SIGTERM and waits for the process to exit.
     pub(crate) fn terminate(&mut self, slot: usize) -> ExitStatus {
         self.signal(slot, Signal::TERM);
         self.await_end(slot)
     }
 
-    /// Waits for the end of a process that ends by itself.
+    /// Waits for the process to exit by itself.
     pub(crate) fn await_end(&mut self, slot: usize) -> ExitStatus {
         let member = &mut self.members[slot];
         let mut child = member.child.take().expect("it runs");
@@ -337,9 +336,9 @@ impl Fleet {
         status
     }
 
-    /// Cuts the power of these members' disks, all before any of them comes back.
+    /// Cuts the power to these members' disks. All are cut before any comes back.
     pub(crate) fn cut_power(&mut self, slots: &[usize]) -> Result<(), String> {
-        // A flush under way at that very moment could be reported done without being so.
+        // Pause first: a flush in progress during the cut could be reported as done when it is not.
         slots.iter().for_each(|slot| self.pause(*slot));
         for slot in slots {
             self.mount(*slot).cut()?;
@@ -353,7 +352,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// A new member takes the place of one: it joins, is promoted, and the old one is removed and ends.
+    /// Replaces a member: a new one joins and is promoted, then the old one is removed and exits.
     pub(crate) fn replace(&mut self, slot: usize) -> Result<(), String> {
         let seeds: Vec<String> = self.members.iter().map(|member| member.url.clone()).collect();
         let mut newcomer = self.member(vec!["--join".to_owned(), seeds.join(",")]);
@@ -409,7 +408,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Writes until it is acknowledged; the revision.
+    /// Retries a write until it is acknowledged, and returns its revision.
     pub(crate) fn put(&self, slot: usize, key: &str, value: &str) -> i64 {
         let headers = [("idempotency-key", key)];
         let target = format!("/v1/kv/{key}?timeout=2s");
@@ -420,7 +419,7 @@ impl Fleet {
         })
     }
 
-    /// A linearizable read, once it is answered.
+    /// Retries a linearizable read until it is answered.
     pub(crate) fn get(&self, slot: usize, key: &str) -> Option<String> {
         eventually(&format!("{key} is read"), READY_WITHIN, || {
             let answer = self.ask(slot, "GET", &format!("/v1/kv/{key}?timeout=2s"), Duration::from_secs(4))?;
@@ -432,7 +431,7 @@ impl Fleet {
         })
     }
 
-    /// These members are at one point of the log, with one hash.
+    /// Waits until these members have the same applied index, and asserts that their hashes match.
     pub(crate) fn one_hash(&self, slots: &[usize]) {
         eventually("the members are level", READY_WITHIN, || {
             let hashes: Vec<Value> = slots.iter().map(|slot| self.json(*slot, "/v1/hash")).collect::<Option<_>>()?;
@@ -445,7 +444,7 @@ impl Fleet {
         &self.members[slot].data
     }
 
-    /// Starts a member that must refuse; what it says.
+    /// Starts a member that must refuse to start, and returns its output.
     pub(crate) fn launch_refused(&mut self, slot: usize) -> String {
         let before = read(&self.members[slot].output).len();
         self.launch(slot);
@@ -455,24 +454,24 @@ impl Fleet {
         said
     }
 
-    /// The end of what a member has said.
+    /// Returns the last lines of a member's output.
     pub(crate) fn tail(&self, slot: usize) -> String {
         let output = read(&self.members[slot].output);
         let lines: Vec<&str> = output.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
     }
 
-    /// How often a member was brought up by a snapshot, of all there have been.
+    /// Counts the snapshots installed by all members, past and present.
     pub(crate) fn snapshots_installed(&self) -> usize {
         self.count_said("brought up to the others by a snapshot")
     }
 
-    /// How often any member there has been said this.
+    /// Counts how often `text` appears in the output of all members, past and present.
     pub(crate) fn count_said(&self, text: &str) -> usize {
         self.outputs.iter().map(|path| read(path).matches(text).count()).sum()
     }
 
-    /// Lines that must not be in any member's output.
+    /// Returns the panic lines in all members' output.
     pub(crate) fn panics(&self) -> Vec<String> {
         let bad = |line: &&str| line.contains("panicked at") || line.contains("stack backtrace");
         let lines = |path: &PathBuf| {
@@ -487,7 +486,7 @@ fn launch(binary: &Path, member: &mut Member, flags: &[String]) {
     let output = File::options().create(true).append(true).open(&member.output).expect("the output file");
     let mut command = Command::new(binary);
     if let (Some(clock), Some(library)) = (&member.clock, find_faketime()) {
-        // Only the wall clock; monotonic time goes on as it does.
+        // Fake only the wall clock, not monotonic time.
         command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
         command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
     }
@@ -518,7 +517,7 @@ fn read(path: &Path) -> String {
     std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
 }
 
-/// One letter for each thread.
+/// Returns each thread's state letter.
 fn states(tasks: &Path) -> Vec<char> {
     let Ok(tasks) = std::fs::read_dir(tasks) else { return Vec::new() };
     let state = |task: std::fs::DirEntry| {

@@ -1,6 +1,6 @@
-//! Clients of all members at once: puts, comparisons, transactions, deletes, counters, strong and
-//! stale reads. Two of three stay with one member and send everything once; the others wander, and
-//! repeat what was not answered, with an idempotency key, until they know what became of it.
+//! Concurrent clients for all members: puts, compare-and-swaps, transactions, deletes, counters, and linearizable and
+//! stale reads. Two out of three clients are pinned to one member and never retry. The others pick members at random,
+//! and retry with an idempotency key until they know the outcome.
 
 use super::act::{Manner, answer, interpret};
 use super::fleet::View;
@@ -14,17 +14,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Operations on one key before it is retired: what the search for a linear order can bear.
+/// Operations on one key before it is retired. The linearizability search cannot handle many more.
 const KEY_OPS_MAX: u32 = 200;
 const SLOTS: usize = 40;
-/// The first ones hold counters.
+/// The first slots hold counters.
 const COUNTERS: usize = 4;
 const SERVER_TIMEOUT: &str = "2s";
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a wandering client goes on repeating.
+/// How long an unpinned client keeps retrying.
 const REPEAT_FOR: Duration = Duration::from_secs(15);
 
-/// What a read through a member said of it: for what holds of one process by itself.
+/// The revision that one process reported for a read. Used to check that it never decreases.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sight {
     pub(crate) life: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Sight {
 pub(crate) struct Journal {
     pub(crate) ops: Vec<Op>,
     pub(crate) sights: Vec<Sight>,
-    /// Repetitions that a wandering client needed.
+    /// How many retries the unpinned clients needed.
     pub(crate) repeats: u64,
 }
 
@@ -49,7 +49,7 @@ struct Board {
     stopping: AtomicBool,
     answered: AtomicU64,
     written: AtomicU64,
-    /// Microseconds per operation of each client that it should take at least.
+    /// The minimum time per operation for each client.
     pace: Duration,
 }
 
@@ -77,7 +77,7 @@ impl Board {
     }
 }
 
-/// Clients at work; `stop` hands over what they noted.
+/// The running clients. `stop` returns their combined journal.
 #[derive(Debug)]
 pub(crate) struct Load {
     board: Arc<Board>,
@@ -128,12 +128,12 @@ impl Load {
         self.board.written.load(Ordering::Relaxed)
     }
 
-    /// On the clock of the journals, in nanoseconds.
+    /// Returns the time on the journals' clock, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
         self.board.now()
     }
 
-    /// Whether a client has given up, by a panic.
+    /// Returns whether a client has panicked.
     pub(crate) fn has_failed(&self) -> bool {
         self.threads.iter().any(std::thread::JoinHandle::is_finished)
     }
@@ -212,14 +212,14 @@ impl Worker {
         }
     }
 
-    /// A key of another slot.
+    /// Returns the key of a different slot.
     fn another(&mut self, slot: usize) -> Key {
         let slots = SLOTS - COUNTERS;
         let step = self.rng.random_range(1..slots);
         self.board.take(COUNTERS + (slot - COUNTERS + step) % slots)
     }
 
-    /// Unique, and now and then long enough to reach over a page of the log.
+    /// Returns a unique value, occasionally long enough to cross a page boundary in the log.
     fn value(&mut self) -> String {
         let padding = if self.rng.random_ratio(1, 25) { self.rng.random_range(1..6_000) } else { 0 };
         format!("v{}{}", self.board.unique(), "-".repeat(padding))
@@ -230,7 +230,7 @@ impl Worker {
     }
 
     fn learn(&mut self, action: &Action, answer: &Answer) {
-        // Retired keys are not asked for again.
+        // Retired keys are never used again, so drop the cache now and then.
         if self.known.len() > 4 * SLOTS {
             self.known.clear();
         }
@@ -270,7 +270,7 @@ impl Worker {
                     self.journal.repeats += 1;
                     std::thread::sleep(Duration::from_millis(20));
                 }
-                // One attempt that may have been made decides.
+                // If any attempt may have been applied, the outcome is unknown.
                 Answer::No if sent => return Answer::Unknown,
                 answer => return answer,
             }
@@ -288,7 +288,8 @@ impl Worker {
         match answer(&mut connection.1, action, manner) {
             Ok(response) => {
                 let answer = interpret(action, &response);
-                // Of writes, the leader tells; the member asked may come to their revision a little later.
+                // Record reads only. A write's revision comes from the leader, and this member may reach it a little
+                // later.
                 let own = matches!(action, Action::Read { .. } | Action::StaleRead { .. });
                 if let Some(revision) = answer.revision()
                     && own

@@ -1,6 +1,5 @@
-//! What a member finds on its disk when it starts, row by row: part or all of it lost, damaged, or
-//! older than it should be. It never serves what it cannot vouch for, and always can come back, if only
-//! as a new member.
+//! Starts members whose disks are partly or fully lost, damaged, or out of date. A member never serves data that it
+//! cannot trust, and can always come back, if only as a new member.
 
 use super::fleet::Fleet;
 use super::machine;
@@ -34,7 +33,7 @@ fn follower(fleet: &mut Fleet) -> usize {
     (fleet.leader().0 + 1) % 3
 }
 
-/// The slot's member, which cannot come back, is replaced; all have all.
+/// Replaces the slot's member, which cannot restart, and checks that no data is lost.
 fn comes_back_as_another(fleet: &mut Fleet, slot: usize, tag: &str, count: usize) {
     let member = |fleet: &Fleet, slot: usize| {
         let other = (slot + 1) % 3;
@@ -72,14 +71,14 @@ fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
     let (stale, lost) = ((leader + 1) % 3, (leader + 2) % 3);
     fill(&fleet, leader, "all", 5);
     fleet.kill(stale);
-    // Acknowledged by the leader and the one whose disk will be lost.
+    // Only the leader and the member that will lose its disk acknowledge these writes.
     fill(&fleet, leader, "two", 20);
     fleet.kill(leader);
     fleet.kill(lost);
     std::fs::remove_dir_all(fleet.data(lost)).unwrap();
     fleet.launch(stale);
     fleet.launch(lost);
-    // For many election timeouts, nothing may be written or read.
+    // No write or read may succeed, even after many election timeouts.
     for _ in 0..5 {
         for slot in [stale, lost] {
             let write = fleet.client(slot, Duration::from_secs(3)).request("PUT", "/v1/kv/new?timeout=1s", &[], b"x");
@@ -88,7 +87,7 @@ fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
             assert!(read.is_none_or(|answer| answer.status >= 500), "VIOLATION: read without a majority");
         }
     }
-    // With the one that has it all, everything is there.
+    // Once the old leader is back, all the data is there.
     fleet.kill(lost);
     fleet.launch(leader);
     for (tag, count) in [("all", 5), ("two", 20)] {
@@ -108,7 +107,7 @@ fn a_log_lost_while_the_rest_is_kept_is_refused() {
     fill(&fleet, slot, "before", 60);
     fleet.kill(slot);
     let wal = fleet.data(slot).join("wal");
-    // The segments alone, then the directory with its copy of the identity.
+    // First remove only the segments, then the whole directory with its copy of the identity.
     for path in files(&wal, ".wal") {
         std::fs::remove_file(path).unwrap();
     }
@@ -179,7 +178,7 @@ fn a_damaged_snapshot_falls_back_to_the_older_and_two_to_the_others() {
     comes_back_as_another(&mut fleet, slot, "before", count);
 }
 
-/// How many files below it are nonsense now.
+/// Overwrites every file under `dir` with garbage, and returns how many there were.
 fn garble(dir: &Path) -> usize {
     let entries = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
     let garble_one = |path: PathBuf| {
@@ -225,7 +224,7 @@ fn a_restart_of_all_founds_no_second_cluster() {
     let id = |fleet: &Fleet, slot: usize| fleet.json(slot, "/v1/status").expect("an answer")["cluster_id"].clone();
     let before = id(&fleet, 0);
     (0..3).for_each(|slot| assert!(fleet.kill(slot), "it had ended before"));
-    // The founder by itself founds nothing again, though it is told of all members.
+    // The founder alone must not found a new cluster, although its settings list all members.
     fleet.launch(0);
     std::thread::sleep(Duration::from_secs(2));
     let write = fleet.client(0, Duration::from_secs(3)).request("PUT", "/v1/kv/alone?timeout=1s", &[], b"x");

@@ -1,10 +1,10 @@
-//! The promises of a cluster under faults, with real processes: kills, pauses, partitions, power cuts,
-//! stuck and full disks, changes of the membership; histories judged by two independent checkers.
+//! Tests a cluster's guarantees under faults, with real processes: kills, pauses, partitions, power cuts, stuck and
+//! full disks, and membership changes. Two independent checkers verify the histories.
 //!
-//! `cargo test` runs a short `campaign` and a few scenarios. `scripts/test-long.sh` runs all of them,
-//! and `scripts/chaos.sh` a much longer campaign. What cannot run here prints `SKIPPED` and why;
-//! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the choices, not the timing.
-//! Tests here run one after the other: each has the machine to itself.
+//! `cargo test` runs a short `campaign` and a few scenarios. `scripts/test-long.sh` runs all of them, and
+//! `scripts/chaos.sh` a much longer campaign. A test that cannot run on this machine prints `SKIPPED` and the reason;
+//! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the random choices, but not the timing. The
+//! tests run one at a time, so each has the machine to itself.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -54,13 +54,13 @@ use skip::skipped;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The machine, for one test at a time.
+/// Takes the lock that lets only one test run at a time.
 fn machine() -> MutexGuard<'static, ()> {
     static MACHINE: Mutex<()> = Mutex::new(());
     MACHINE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits until `done` gives a value; panics after `within`.
+/// Polls until `done` returns a value. Panics after `within`.
 fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + within;
     loop {

@@ -1,8 +1,8 @@
-//! What goes wrong, one fault at a time, and how it is seen to have gone wrong.
+//! Injects faults one at a time, and verifies that each took effect.
 //!
-//! A fault has three parts: it strikes, it lasts, it ends. It counts only if it was observed to act
-//! (a process that had run is dead, every thread stopped, bytes held back, a thread stuck in the disk,
-//! a disk said to be full, another leader…).
+//! Each fault starts, lasts for a while, and ends. It counts only if its effect was observed: a running process died,
+//! every thread stopped, bytes were held back, a thread was stuck on the disk, the disk was reported full, the leader
+//! changed…
 
 use super::eventually;
 use super::fleet::Fleet;
@@ -22,12 +22,12 @@ pub(crate) enum Fault {
     PauseOne,
     PauseLeader,
     PauseMajority,
-    /// One member, or the leader, hears and is heard of nobody.
+    /// One member, or the leader, is partitioned from all others in both directions.
     CutOff,
     CutOffLeader,
     /// The leader with a minority on one side, the majority on the other.
     Split,
-    /// The leader is heard and hears nothing, or the reverse.
+    /// The leader can send but not receive, or the reverse.
     DeafLeader,
     MuteLeader,
     /// Two halves that only one member connects.
@@ -39,14 +39,14 @@ pub(crate) enum Fault {
     StuckDisk,
     FullDisk,
     NoSpace,
-    /// A member's wall clock jumps by an hour or by years, either way, and back.
+    /// A member's wall clock jumps forward or back by an hour or by years, and is then reset.
     Clock,
     Transfer,
     Restart,
     Replace,
 }
 
-/// What the fault did, if it was seen to act.
+/// A description of the fault: `Ok` if its effect was observed, otherwise `Err`.
 pub(crate) type Acted = Result<String, String>;
 
 impl Fault {
@@ -77,7 +77,7 @@ impl Fault {
         Self::Replace,
     ];
 
-    /// How many of it there are in one deck.
+    /// Returns how often this fault appears in a weighted deck.
     const fn weight(self) -> usize {
         match self {
             Self::KillLeader | Self::PauseLeader | Self::Transfer | Self::PowerOne | Self::PowerLeader => 3,
@@ -108,7 +108,8 @@ impl Fault {
     }
 }
 
-/// Every kind that is possible here, in a random order, as often as its weight says.
+/// Returns every kind of fault that this machine supports, shuffled. If `weighted`, each appears as often as its
+/// weight.
 pub(crate) fn deck(fleet: &Fleet, rng: &mut StdRng, weighted: bool) -> Vec<Fault> {
     let only = std::env::var("TENURE_CHAOS_ONLY").unwrap_or_default();
     let asked = |fault: &Fault| only.is_empty() || only.split(',').any(|name| name == format!("{fault:?}"));
@@ -122,7 +123,7 @@ pub(crate) fn deck(fleet: &Fleet, rng: &mut StdRng, weighted: bool) -> Vec<Fault
     deck
 }
 
-/// A disk that takes no writes until this is dropped; another process thaws it if this one dies.
+/// A frozen file system that blocks writes until this is dropped. A watchdog process thaws it if this process dies.
 struct Frozen {
     path: String,
     watchdog: Child,
@@ -157,7 +158,7 @@ pub(crate) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Strikes, lasts, ends. The members need not be well again on return, but all of them run.
+    /// Injects the fault, waits, and ends it. On return all members are running, but may not be ready yet.
     pub(crate) fn strike(&mut self, fault: Fault) -> Acted {
         match fault {
             Fault::KillOne => {
@@ -286,7 +287,7 @@ impl Nemesis<'_> {
         Ok(self.names(slots))
     }
 
-    /// The links between these members and the rest, out of them, into them, or both.
+    /// Returns the links between these members and the rest: outgoing, incoming, or both.
     fn around(&self, inside: &[usize], out: bool, into: bool) -> Vec<(usize, usize)> {
         let mut links = Vec::new();
         for one in inside {
@@ -373,14 +374,14 @@ impl Nemesis<'_> {
             seen = status["alarms"].as_array().is_some_and(|alarms| alarms.iter().any(|alarm| alarm == "storage-full"));
         }
         self.last(300, 1_500);
-        // With nothing left it ends, once it has used up what it holds in reserve.
+        // With no space left, the member exits once it has used up its reserve.
         let patience = Instant::now() + Duration::from_secs(if leave == 0 { 3 } else { 0 });
         while self.fleet.is_running(slot) && Instant::now() < patience {
             std::thread::sleep(Duration::from_millis(20));
         }
         let ended = !self.fleet.is_running(slot);
         std::fs::remove_file(ballast).map_err(|error| error.to_string())?;
-        // A write that has failed ends it a moment later.
+        // A failed write makes the member exit a moment later.
         if leave == 0 {
             std::thread::sleep(Duration::from_secs(1));
         }

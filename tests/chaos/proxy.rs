@@ -1,10 +1,9 @@
-//! Every byte between members goes through here: one door per member, which tells by the kernel's
-//! socket tables which member a connection comes from. So each direction of each link can be cut,
-//! slowed or let through by itself, without root.
+//! A TCP proxy for all traffic between members. Each member has one listener, which identifies the caller from the
+//! kernel's socket tables. So each direction of each link can be cut or slowed separately, without root.
 //!
-//! A cut either holds bytes back, and they arrive when it ends (as TCP makes up for lost packets), or
-//! loses them, and then the connection breaks when it ends. What was held, lost or delayed is counted:
-//! a cut through which nothing wanted to go proves nothing.
+//! A cut either holds bytes and delivers them when it heals (like TCP retransmission), or drops them, and then the
+//! connection breaks when it heals. Held, dropped and delayed bytes are counted, because a cut that no traffic hit
+//! proves nothing.
 
 use super::sockets;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as Bound};
@@ -16,10 +15,10 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 
-/// Members there can ever be in a run: each replacement is a new one.
+/// The most members that a run can create. Each replacement counts as a new one.
 pub(crate) const MEMBERS_MAX: usize = 256;
 const CHUNK: usize = 64 << 10;
-/// Chunks under way on a slow link.
+/// The most chunks in flight on a slow link.
 const DELAYED_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -35,7 +34,7 @@ pub(crate) enum Rule {
 struct State {
     rules: Mutex<Vec<Vec<Rule>>>,
     changed: watch::Sender<u64>,
-    /// The process of each member, by which its connections are known.
+    /// Each member's process id, used to identify its connections.
     processes: Mutex<Vec<Option<u32>>>,
     touched: AtomicU64,
 }
@@ -57,7 +56,7 @@ pub(crate) struct Net {
     runtime: Arc<tokio::runtime::Runtime>,
 }
 
-/// A member's door; closed when dropped.
+/// A member's proxy listener. It closes when dropped.
 #[derive(Debug)]
 pub(crate) struct Door {
     task: tokio::task::JoinHandle<()>,
@@ -85,7 +84,7 @@ impl Net {
         self.state.processes.lock().unwrap()[member] = process;
     }
 
-    /// Lets others reach `member`, which listens at `target`, through `door`.
+    /// Forwards connections from the listener `door` to `member`, which listens at `target`.
     pub(crate) fn open(&self, member: usize, door: Bound, target: SocketAddr) -> Door {
         door.set_nonblocking(true).unwrap();
         let state = Arc::clone(&self.state);
@@ -129,7 +128,7 @@ impl Net {
 }
 
 impl State {
-    /// The member whose process has the socket with this local port, towards that door.
+    /// Returns the member that owns the connection from local port `port` to the proxy port `door`.
     fn caller(&self, port: u16, door: u16) -> Option<usize> {
         const LOOKS: u32 = 50;
         (0..LOOKS).find_map(|look| {
@@ -152,7 +151,7 @@ async fn join(state: &Arc<State>, caller: usize, member: usize, stream: TcpStrea
     }
 }
 
-/// Carries bytes one way until that ends; both ways end with it.
+/// Forwards bytes in one direction until that direction closes, which ends the other one too.
 async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadHalf, mut sink: OwnedWriteHalf) {
     let (delayed, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(DELAYED_MAX);
     let writing = async move {
@@ -183,7 +182,7 @@ async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadH
                         lost.store(true, Ordering::Relaxed);
                         break None;
                     }
-                    // The end of a connection does not get through a cut either.
+                    // A cut also blocks the end of the connection.
                     Rule::Hold | Rule::Lose => {
                         if changed.wait_for(|now| *now != turn).await.is_err() {
                             return;
@@ -192,18 +191,18 @@ async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadH
                 }
             };
             let Some(at) = due else { continue };
-            // A connection that has lost bytes can only break.
+            // A connection that has lost bytes must break.
             let over = count == 0 || lost.load(Ordering::Relaxed);
             if over || delayed.send((at, bytes[..count].to_vec())).await.is_err() {
                 return;
             }
         }
     };
-    // What was read before the source's end is still written.
+    // Bytes that were read before the source closed are still written.
     tokio::join!(reading, writing);
 }
 
-/// A door's listener, on a port of its own.
+/// Binds a proxy listener to `port`.
 pub(crate) fn listen(port: u16) -> Bound {
     Bound::bind((Ipv4Addr::LOCALHOST, port)).expect("a free port")
 }

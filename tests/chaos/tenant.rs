@@ -1,4 +1,5 @@
-//! Who works in a namespace beside the load, and does not give up: each addition must be done once, whatever happens.
+//! A client that increments a counter in its own namespace alongside the main load. It retries forever, and each
+//! increment must be applied exactly once.
 
 use super::fleet::View;
 use super::http::Client;
@@ -23,7 +24,7 @@ impl Tenant {
         Self { stopping, thread: std::thread::spawn(move || work(&view, &told)) }
     }
 
-    /// How many additions were answered, or what was wrong with one.
+    /// Stops the client. Returns how many increments were acknowledged, or the violation that it found.
     pub(crate) fn end(self) -> Result<i64, String> {
         self.stopping.store(true, Ordering::SeqCst);
         self.thread.join().unwrap_or_else(|_| Err("the one beside panicked".to_owned()))
@@ -36,7 +37,7 @@ fn work(view: &View, stopping: &AtomicBool) -> Result<i64, String> {
         let slot = slots.next()?;
         Client::new(view.address(slot), CALL).request("POST", target, headers, body).ok()
     };
-    // It may have been made by an earlier attempt.
+    // Accept 409: an earlier attempt may have created the namespace.
     while !ask("/v1/namespaces", &[], br#"{"name":"beside"}"#).is_some_and(|made| matches!(made.status, 201 | 409)) {
         if stopping.load(Ordering::SeqCst) {
             return Err("no namespace could be made".to_owned());

@@ -1,7 +1,6 @@
-//! An upgrade member by member: three members of a released version, under load, are replaced one after the other by
-//! this one on the same data. Nobody may notice: the checkers of the campaign judge every answer and every watch, who
-//! repeats a request until it is answered gets it done once, a lease that is renewed stays, and no member ever has
-//! another state than the others.
+//! A rolling upgrade: three members of a released version are replaced with this version one by one, under load and on
+//! the same data. Clients must not notice. The campaign's checkers verify every response and every watch, a retried
+//! request is applied exactly once, a renewed lease does not expire, and no member's state ever diverges.
 //!
 //! `TENURE_RELEASED` lists the released binaries, separated by colons. The test upgrades from each of them.
 
@@ -24,12 +23,12 @@ use tenure::service::FEATURE_LEVEL_MAX;
 const PHASE: Duration = Duration::from_millis(2_500);
 const WELL_WITHIN: Duration = Duration::from_secs(30);
 const CALL: Duration = Duration::from_secs(4);
-/// Nobody who asks one member after the other waits longer for an answer.
+/// The longest that a client may wait for a response while it tries one member after another.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
-/// The feature level that brought namespaces, and TLS between members.
+/// The feature level that introduced namespaces and TLS between members.
 const NAMESPACES_LEVEL: u64 = 3;
 
-/// What a client does until it is told to stop; it does not give up.
+/// A client's loop. It keeps retrying until it is told to stop.
 type Work = fn(&View, &Load, &AtomicBool) -> Vec<Op>;
 
 fn steadfast(view: &Arc<View>, load: &Arc<Load>, stopping: &Arc<AtomicBool>, work: Work) -> JoinHandle<Vec<Op>> {
@@ -43,7 +42,7 @@ fn insist<T>(view: &View, what: &str, mut ask: impl FnMut(&mut Client) -> Option
     eventually(what, ANSWERED_WITHIN, || ask(&mut Client::new(view.address(slots.next()?), CALL)))
 }
 
-/// Adds one to a counter, again and again: each answer must be one more than the last.
+/// Increments a counter repeatedly. Each result must be one more than the last.
 fn count(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     let action = Action::Add { key: "steadfast/count".to_owned(), by: 1 };
     let mut ops = Vec::new();
@@ -61,14 +60,14 @@ fn count(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     ops
 }
 
-/// Keeps a key on a lease; the checkers would find it gone.
+/// Attaches a key to a lease and keeps renewing it. The checkers would notice if the key disappeared.
 fn renew(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     let ask = |client: &mut Client, method: &str, target: &str| {
         let answer = client.request(method, target, &[], b"").ok()?;
         assert_ne!(answer.status, 404, "VIOLATION: {target}: {}", String::from_utf8_lossy(&answer.body));
         (answer.status < 300).then(|| answer.json())
     };
-    // Before anything is replaced, so that neither is repeated.
+    // This runs before any member is replaced, so neither request is retried.
     insist(view, "a lease is granted", |client| ask(client, "POST", "/v1/leases?ttl=20s&id=5e55"));
     let call = load.now();
     let put = insist(view, "a key is put on it", |client| ask(client, "PUT", "/v1/kv/steadfast/leased?lease=5e55"));
@@ -82,7 +81,7 @@ fn renew(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     vec![op]
 }
 
-/// Some time under load, in which the members find that their states are the same.
+/// Runs the load long enough for the members to compare their states, and checks that writes continue.
 fn go_on(load: &Load, when: &str) {
     let before = load.written();
     std::thread::sleep(PHASE);
@@ -102,7 +101,7 @@ fn await_feature_level(fleet: &Fleet) {
     }
 }
 
-/// Returns the status of the answer.
+/// Creates a namespace, and returns the HTTP status.
 fn make_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
     let body = format!(r#"{{"name":"{name}"}}"#);
     let made = fleet.client(slot, CALL).request("POST", "/v1/namespaces", &[], body.as_bytes());
@@ -141,7 +140,7 @@ fn upgrade_from(released: PathBuf) {
         fleet.await_ready(WELL_WITHIN).unwrap();
         go_on(&load, &format!("with {} replaced", fleet.name(slot)));
         if slot == first {
-            // So that either version leads the other for a while.
+            // Transfer leadership, so that each version leads the other for a while.
             let target = format!("/v1/cluster/leader?to={}", fleet.name(first));
             eventually("the newer one leads", WELL_WITHIN, || {
                 fleet.ask(first, "POST", &target, CALL).filter(|answer| answer.status == 200)
@@ -170,7 +169,7 @@ fn upgrade_from(released: PathBuf) {
     journal.ops.extend(steady);
     let last = journal.ops.iter().filter_map(|op| op.answer.revision()).max().expect("answers");
     eventually("all is written down", WELL_WITHIN, || (witness.position() >= last).then_some(()));
-    // Unknown operations may still be applied until then.
+    // Operations with an unknown outcome may still be applied during this wait.
     std::thread::sleep(Duration::from_secs(3));
     let testimony = witness.end();
     let hash = one_state(&mut fleet, &testimony.log).unwrap();

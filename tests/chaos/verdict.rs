@@ -1,5 +1,5 @@
-//! The judgement of a whole run: both checkers over all operations, what each member's watch told
-//! against the account, revisions and terms that only rise, one state everywhere.
+//! Verifies a whole run: both checkers pass on all operations, each member's watch events match the recorded log,
+//! revisions and terms never decrease, and all members end in the same state.
 
 use super::check::{Violation, check};
 use super::eventually;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const HEAL_WITHIN: Duration = Duration::from_secs(60);
 
-/// Every contradiction found; empty is a pass. And how many keys were searched.
+/// Returns all violations (none is a pass), and how many keys were checked for linearizability.
 pub(crate) fn judge(journal: &Journal, testimony: &Testimony) -> (Vec<String>, usize) {
     let mut found = testimony.violations.clone();
     if let Err(Violation { kind, detail }) = check(&State::empty(), &journal.ops, &testimony.log) {
@@ -41,7 +41,7 @@ fn of_key(ops: &[Op], key: &String) -> String {
     format!("{ops:#?}")
 }
 
-/// What one process answered never goes back, whatever it was asked for.
+/// Checks that the revisions reported by one process never decrease, whatever the kind of read.
 pub(crate) fn never_back(sights: &[Sight]) -> Option<String> {
     let mut lives: BTreeMap<u64, Vec<Sight>> = BTreeMap::new();
     for sight in sights {
@@ -63,12 +63,12 @@ pub(crate) fn never_back(sights: &[Sight]) -> Option<String> {
     })
 }
 
-/// Each stretch that a member's watch told is exactly what the account has there.
+/// Checks that each watch response matches the recorded log for its range of revisions.
 pub(crate) fn told_truly(heard: &[Heard], log: &Log) -> Option<String> {
     let last = log.last_key_value().map_or(1, |(revision, _)| *revision);
     heard.iter().find_map(|stretch| {
         let Heard { slot, after, upto, digest: told } = stretch;
-        // Later than the account ends: nothing to hold it against.
+        // Skip responses beyond the end of the recorded log: there is nothing to compare them with.
         if *upto > last || upto <= after {
             return None;
         }
@@ -77,7 +77,7 @@ pub(crate) fn told_truly(heard: &[Heard], log: &Log) -> Option<String> {
     })
 }
 
-/// All members come to one state, which is what the account leads to; `Err` says what is amiss.
+/// Checks that all members converge on the state that replaying `log` produces. Returns the state hash.
 pub(crate) fn one_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> {
     let deadline = Instant::now() + HEAL_WITHIN;
     let hashes = loop {
@@ -114,7 +114,7 @@ pub(crate) fn one_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> 
     Ok(hashes[0]["hash"].as_str().unwrap_or_default().to_owned())
 }
 
-/// What one member by itself has.
+/// Lists all of one member's keys with stale reads.
 fn listing(fleet: &Fleet, slot: usize) -> Result<State, String> {
     let mut state = State::default();
     let mut cursor = String::new();

@@ -1,6 +1,6 @@
-//! Those who look on: one that writes down what every revision changed, wherever it can be heard; one
-//! for each member that stays with it and notes what that member tells; one that notes who led in
-//! which term; and one that compacts history behind them all.
+//! Background observers. A recorder logs what every revision changed, using any reachable member. One listener per
+//! member records that member's watch events. An onlooker records each term's leader, and a compactor compacts history
+//! behind the recorder.
 
 use super::fleet::View;
 use super::http::{Client, Response};
@@ -14,12 +14,12 @@ use std::time::Duration;
 
 const WAIT: &str = "1s";
 const PATIENCE: Duration = Duration::from_secs(4);
-/// Revisions that stay readable behind the one that writes everything down.
+/// How many revisions stay readable behind the recorder's position.
 const KEPT: i64 = 500;
 const COMPACT_EVERY: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(60);
 
-/// What one answer of one member's watch told: everything in `after + 1 ..= upto`.
+/// One watch response from one member, covering revisions `after + 1 ..= upto`.
 #[derive(Debug)]
 pub(crate) struct Heard {
     pub(crate) slot: usize,
@@ -34,19 +34,19 @@ pub(crate) struct Testimony {
     pub(crate) heard: Vec<Heard>,
     pub(crate) leaders: Leaders,
     pub(crate) compactions: u64,
-    /// What already contradicts itself.
+    /// Violations that the observers found during the run.
     pub(crate) violations: Vec<String>,
 }
 
-/// Who was seen to lead, by its own account, in which term. Raft here orders leaders by term and member: two may stand
-/// up in one term, of which only one can commit anything; they count as one.
+/// The members that reported themselves as leader, by term. Our Raft orders leaders by term and member id, so two may
+/// claim one term. Only one of them can commit anything, and they count as one.
 pub(crate) type Leaders = BTreeMap<u64, BTreeSet<String>>;
 
 #[derive(Debug)]
 struct Shared {
     view: Arc<View>,
     stopping: AtomicBool,
-    /// Up to where everything is written down.
+    /// The last revision that the recorder has logged.
     position: AtomicI64,
     leaders: Mutex<Leaders>,
     violations: Mutex<Vec<String>>,
@@ -117,7 +117,7 @@ impl Witness {
     }
 }
 
-/// The next events after a revision: `Ok` with them and up to where they are whole.
+/// Polls for events after a revision. `Ok` holds the revision up to which they are complete, and the events.
 fn next(client: &mut Client, after: i64) -> Option<Result<(i64, Log), Response>> {
     let target = format!("/v1/watch?prefix=&after={after}&wait={WAIT}&limit=1000");
     let answer = client.get(&target).ok()?;
@@ -156,7 +156,7 @@ fn record(shared: &Shared) -> Log {
                 if let Some(Err(answer)) = &other
                     && answer.status == 410
                 {
-                    // Nothing is compacted beyond what is written down here.
+                    // Compaction never passes the recorder's position, so this is a violation.
                     shared.accuse(format!("a watch after {after} was refused: {}", text(answer)));
                     return whole;
                 }

@@ -1,5 +1,5 @@
-//! One member under load through many faults: after each, what it says of itself is held against
-//! everything the clients were told.
+//! Injects many faults into one member under load. After each, the member's history is checked against every response
+//! that the clients received.
 
 use super::check::{Violation, check};
 use super::http::Client;
@@ -17,7 +17,7 @@ const CLIENTS: usize = 8;
 pub(crate) struct Campaign {
     pub(crate) setup: Setup,
     pool: Arc<Pool>,
-    /// The store after the last fault, as verified.
+    /// The verified state of the store after the last fault.
     state: State,
     log: Log,
     ops: Vec<Op>,
@@ -31,8 +31,8 @@ impl Campaign {
         Self { setup, pool: Pool::new(), state, log, ops: Vec::new(), seed, faults: 0 }
     }
 
-    /// Load on `server` until `fault` has ended it; then the clients' journals are taken in.
-    /// `fault` is given the server and a count of the operations answered so far.
+    /// Runs load on `server` until `fault` has ended it, and returns the clients' operations. `fault` receives the
+    /// server and a function that counts the operations answered so far.
     pub(crate) fn fault(&mut self, server: Server, fault: impl FnOnce(Server, &dyn Fn() -> u64)) -> Vec<Op> {
         self.faults += 1;
         let seed = self.seed.wrapping_add(self.faults);
@@ -41,7 +41,7 @@ impl Campaign {
         load.stop()
     }
 
-    /// Holds the journals of one window against the restarted member.
+    /// Checks the operations of one fault window against the restarted member.
     pub(crate) fn verify(&mut self, mut ops: Vec<Op>) {
         let restarted = self.pool.now();
         for op in ops.iter_mut().filter(|op| op.answer == Answer::Unknown) {
@@ -57,8 +57,8 @@ impl Campaign {
         self.ops.extend(ops);
     }
 
-    /// The last word: the whole history again, the listing, a graceful restart, and every key's
-    /// linearizability. Prints what the run consisted of.
+    /// Runs the final checks: the whole history again, the listing, a graceful restart, and every key's
+    /// linearizability. Prints a summary of the run.
     pub(crate) fn conclude(&mut self, server: Server, name: &str) {
         let seed = self.seed;
         let mut client = self.setup.client();
@@ -96,8 +96,8 @@ impl Campaign {
     }
 }
 
-/// What happened after a revision, by the store's own account: the histories of these keys and of
-/// all that are there. A change to a key that is neither leaves a gap in the revisions.
+/// Reads the changes after a revision from the histories of `keys` and of all existing keys. A change to any other key
+/// shows up as a gap in the revisions.
 pub(crate) fn read_log(client: &mut Client, after: i64, keys: &BTreeSet<Key>) -> Log {
     let mut keys = keys.clone();
     let listed = read_state(client).keys.into_iter().filter(|(_, (revision, _))| *revision > after);

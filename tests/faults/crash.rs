@@ -1,5 +1,5 @@
-//! SIGKILL at random moments under load, over and over: acknowledged writes stay, unknown ones
-//! happened once or never, refused ones never, and no read that was answered turns out untrue.
+//! Repeatedly sends SIGKILL at random moments under load. Acknowledged writes must survive, writes with an unknown
+//! outcome happen at most once, rejected writes never happen, and no answered read turns out to be wrong.
 
 use super::campaign::Campaign;
 use super::server::Setup;
@@ -12,7 +12,7 @@ fn kills_lose_and_invent_nothing() {
     let seed = super::seed("crash");
     let mut rng = StdRng::seed_from_u64(seed);
     let scratch = tempfile::tempdir().unwrap();
-    // Small snapshots, so that kills also hit their writing and the log's purge.
+    // Snapshot often, so that kills also hit snapshot writes and log purges.
     let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=128KiB"]);
     let mut campaign = Campaign::new(setup, seed);
     let mut server = campaign.setup.start();
@@ -22,7 +22,7 @@ fn kills_lose_and_invent_nothing() {
             std::thread::sleep(delay);
             server.kill();
         });
-        // Now and then the kill hits a start.
+        // Occasionally kill the member during startup too.
         if rng.random_ratio(1, 8) {
             let starting = campaign.setup.launch();
             std::thread::sleep(Duration::from_millis(rng.random_range(1..=150)));

@@ -1,5 +1,5 @@
-//! Files that rot: damage before the log's end is never passed over, a damaged snapshot is never
-//! trusted, and what to do is said.
+//! Corrupted files. Damage before the end of the log is never skipped, a damaged snapshot is never trusted, and the
+//! error says what to do.
 
 use super::eventually;
 use super::server::{Setup, expect_all, put_some};
@@ -19,7 +19,7 @@ fn flip(path: &Path, at: usize) {
     std::fs::write(path, bytes).unwrap();
 }
 
-/// Where the zeros of a preallocated file begin.
+/// Returns the offset at which a preallocated file's trailing zeros begin.
 fn written(path: &Path) -> usize {
     super::zeros::written(&std::fs::read(path).unwrap())
 }

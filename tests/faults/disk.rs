@@ -1,4 +1,4 @@
-//! Disks that are full or fail: a full one refuses growth and heals, a failing one ends the process.
+//! Full and failing disks. On a full disk the member refuses growth and recovers by itself. On a failing disk it exits.
 
 use super::mount::Mount;
 use super::server::{Server, Setup, expect_all, put_some};
@@ -55,8 +55,8 @@ fn a_full_disk_refuses_growth_alone_and_heals_by_itself() {
     server.stop();
 }
 
-/// Runs a member whose system calls begin to fail, until it ends. It must say why, once, and come
-/// back with everything it had acknowledged.
+/// Makes a member's system calls fail until it exits. It must log the reason, and restart with every write that it had
+/// acknowledged.
 fn fails_stop(test: &str, fault: &str, says: &[&str]) {
     let scratch = tempfile::tempdir().unwrap();
     let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &[]);
@@ -82,7 +82,7 @@ fn fails_stop(test: &str, fault: &str, says: &[&str]) {
     server.stop();
 }
 
-/// What was acknowledged until the member went away, which must happen soon.
+/// Writes until the member fails, which must happen soon. Returns the acknowledged writes.
 fn write_until_it_ends(setup: &Setup, server: &mut Server) -> Vec<(String, String, i64)> {
     let mut client = setup.client();
     let mut acknowledged = Vec::new();

@@ -1,7 +1,7 @@
-//! Every decoder over random and mutated bytes for a bounded time: no panic, no allocation out of
-//! proportion, and what was encoded reads back. The bodies are plain functions of bytes.
+//! Feeds random and mutated bytes to every decoder for a bounded time. None may panic or allocate excessively, and
+//! encoded values must round-trip. The fuzz targets are plain functions that take bytes.
 //!
-//! `TENURE_FUZZ_S` is the time each of the two tests takes.
+//! `TENURE_FUZZ_S` sets the duration of each of the two tests.
 
 use super::server::Setup;
 use super::{seed, size};
@@ -27,16 +27,16 @@ use tenure::storage::snapshot::{SnapshotMeta, SnapshotStore, verify_file};
 use tenure::storage::wal::{self, Wal, WalEntry, WalOptions};
 
 const CORPUS: usize = 12;
-/// What a run may add to the process's address space, inputs being at most some 100 KiB.
+/// How much a run may grow the process's address space. Inputs are at most about 100 KiB.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
-/// Up to and with the length of the body.
+/// The size of a block's header, up to and including the body length.
 const BLOCK_HEADER_BYTES: usize = 21;
 
 struct Target {
     name: &'static str,
     valid: fn(&mut StdRng) -> Vec<u8>,
-    /// Panics if a promise is broken.
+    /// Decodes the input. Panics if a guarantee is broken.
     feed: fn(&[u8]),
 }
 
@@ -130,8 +130,8 @@ fn a_block(rng: &mut StdRng) -> Vec<u8> {
     encoded.to_vec()
 }
 
-/// As found, and forged so that the header's length and the checksum hold: else nothing behind them
-/// would ever be reached.
+/// Feeds the bytes as they are, and again with a corrected length and checksum. Otherwise the code behind those checks
+/// would never be reached.
 fn feed_block(bytes: &[u8]) {
     read_block(bytes);
     let mut forged = bytes.to_vec();
@@ -211,7 +211,7 @@ fn block_store() -> Arc<BlockStore> {
     Arc::new(BlockStore::new(Arc::new(MemoryEngine::new()), options).expect("an empty engine"))
 }
 
-/// An image's blocks, each behind its length.
+/// Returns a valid image as length-prefixed blocks.
 fn an_image(rng: &mut StdRng) -> Vec<u8> {
     let mut machine = Machines::new(block_store(), &Options::default());
     let proposal = |command| Proposal { caller: Caller::System, idempotency: None, command };
@@ -222,7 +222,7 @@ fn an_image(rng: &mut StdRng) -> Vec<u8> {
     let first = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
     machine.apply_entry(LogPosition { term: 1, node: 1, index: 1 }, &first).expect("a sound batch");
     for index in 2..7 {
-        // Most of these are refused, which is as good; some put.
+        // Most of the random proposals are rejected, which is fine. The extra put adds some data.
         let put = Op::Put(PutOp {
             key: bytes(rng, 10).into(),
             value: bytes(rng, 100).into(),
@@ -265,7 +265,7 @@ fn feed_image(bytes: &[u8]) {
     drop(Machines::restore(block_store(), &Options::default(), blocks(bytes).into_iter().map(Ok)));
 }
 
-/// One or a few changes of the kinds that decoders trip over.
+/// Applies one to three mutations of the kinds that tend to break decoders.
 fn mutate(rng: &mut StdRng, input: &mut Vec<u8>, other: &[u8]) {
     for _ in 0..rng.random_range(1..4) {
         if input.is_empty() {
@@ -334,7 +334,7 @@ fn fuzz(target: &Target, rng: &mut StdRng) {
     eprintln!("fuzz: {}: {runs} inputs", target.name);
 }
 
-/// In a process of its own: other tests must not count towards its memory.
+/// Runs in its own process, so that other tests do not count towards its memory.
 #[test]
 #[ignore = "run by decoders_take_anything"]
 fn decoders_in_this_process() {
@@ -351,7 +351,7 @@ fn decoders_take_anything() {
     assert!(status.success(), "see above");
 }
 
-/// Requests as they should be; what is sent is these with changes.
+/// Valid requests. The test sends mutations of them.
 const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET", "/v1/kv/a/b?revision=2&format=json", ""),
     ("GET", "/v1/kv?prefix=a&limit=2&delimiter=/&count&order=desc&modified_after=1", ""),
@@ -378,20 +378,21 @@ const REQUESTS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// A request that has no answer by then is likely to lack its end.
+/// A request with no response by this time is probably incomplete.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(50);
 
-/// Writes one request and reads what comes back; the status, if it is HTTP.
+/// Sends one raw request. Returns the response's status, if the response is HTTP.
 fn send_raw(setup: &Setup, request: &[u8]) -> Option<u16> {
     let mut stream = TcpStream::connect(setup.address).expect("the member accepts connections");
     stream.set_read_timeout(Some(ANSWERED_WITHIN)).unwrap();
-    // It may well have answered and closed before all was sent.
+    // The server may answer and close before everything is sent.
     let _refused_early = stream.write_all(request);
     let mut answer = Vec::new();
     let mut chunk = [0; 4096];
     let mut read = stream.read(&mut chunk);
     if read.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)) {
-        // It waits for the rest. Not before: whoever closes a connection, if only half, is taken to have gone.
+        // The server is waiting for more input, so half-close now. Doing that earlier would look like a disconnected
+        // client.
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         let _refused_early = stream.shutdown(std::net::Shutdown::Write);
         read = stream.read(&mut chunk);
@@ -403,7 +404,7 @@ fn send_raw(setup: &Setup, request: &[u8]) -> Option<u16> {
     String::from_utf8_lossy(&answer).split(' ').nth(1)?.parse().ok()
 }
 
-/// Mutated bytes where a client's own would stand; in a target they are escaped as clients do, or not.
+/// Builds a request with a mutated target or body. Mutated targets are usually percent-encoded, as a client would do.
 fn malformed(rng: &mut StdRng, cursor: &str) -> Vec<u8> {
     let (method, target, body) = REQUESTS.choose(rng).expect("not empty");
     let (_, other, other_body) = REQUESTS.choose(rng).expect("not empty");

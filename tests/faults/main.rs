@@ -1,9 +1,9 @@
-//! The promises under faults, with the real binary: kills, power cuts, failing and full disks,
-//! damaged files. And the checkers that judge the runs, each with a test that it can fail.
+//! Tests one member's guarantees under faults, with the real binary: kills, power cuts, failing and full disks, and
+//! damaged files. Also tests that each history checker can fail.
 //!
-//! Seeds are printed; `TENURE_SEED=…` repeats one (the operations, not the threads' timing). What
-//! cannot run here (no root, no loop device, no strace) prints `SKIPPED` and why;
-//! `TENURE_FAULTS_REQUIRED=1` makes that a failure.
+//! Seeds are printed, and `TENURE_SEED=…` repeats one (the operations, not the thread timing). A test that cannot run
+//! on this machine (no root, no loop device, no strace) prints `SKIPPED` and the reason; `TENURE_FAULTS_REQUIRED=1`
+//! makes that a failure.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -48,7 +48,7 @@ use settings::{seed, size};
 use skip::skipped;
 use std::time::{Duration, Instant};
 
-/// Waits until `done` gives a value; panics after `within`.
+/// Polls until `done` returns a value. Panics after `within`.
 fn eventually<T>(what: &str, within: Duration, mut done: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + within;
     loop {

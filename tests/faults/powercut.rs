@@ -1,5 +1,5 @@
-//! Power cuts under load: the disk keeps exactly what was synced. The member is paused before each
-//! cut, because a sync that is under way at that very moment may be reported done without being so.
+//! Power cuts under load: the disk keeps exactly what was synced. The member is paused before each cut, because a sync
+//! in progress during the cut may be reported as done when it is not.
 
 use super::campaign::Campaign;
 use super::mount::Mount;

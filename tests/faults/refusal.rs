@@ -1,4 +1,4 @@
-//! Data directories that must not be used, and the end that a signal brings.
+//! Tests that unusable data directories are refused, and that SIGTERM stops the member in time.
 
 use super::eventually;
 use super::server::{Setup, expect_all, put_some};
@@ -79,7 +79,7 @@ fn sigterm_ends_waits_and_idle_connections_in_time() {
     assert!(status.success(), "ended with {status}:\n{}", setup.output());
     assert!(took < Duration::from_secs(15), "took {took:?}");
     for wait in waits {
-        // An answer that it is over (or that the member is), or at worst a closed connection.
+        // Expect a 404 or 503, or at worst a closed connection.
         let over = wait.join().expect("the waiter ended");
         assert!(over.as_ref().map_or(true, |answer| matches!(answer.status, 404 | 503)), "{over:?}");
     }

@@ -1,5 +1,5 @@
-//! The checkers on trial: histories of a simulated store that is right must pass; the same histories
-//! with one lie planted must be refused, and for the right reason.
+//! Tests for the checkers. Histories of a correct simulated store must pass. The same histories with one injected
+//! anomaly must fail, and for the right reason.
 
 use super::check::{Kind, check};
 use super::linear::{self, Verdict};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 const SEEDS: u64 = 100;
 
-/// A right store, and what eight clients with overlapping requests would journal of it.
+/// The history of a correct store, as eight clients with overlapping requests would record it.
 #[derive(Clone)]
 struct History {
     base: State,
@@ -75,7 +75,7 @@ impl Simulation {
         match action {
             Action::Read { key } => Answer::Value { revision, version: self.state.keys.get(key).cloned() },
             Action::StaleRead { key } => {
-                // As of some revision that is not the newest.
+                // Read at a recent revision, up to three behind the newest.
                 let back = self.rng.random_range(0..4).min(revision - self.base.revision);
                 let mut state = self.base.clone();
                 state.replay(&self.log.range(..=revision - back).map(|(at, changes)| (*at, changes.clone())).collect());
@@ -102,7 +102,7 @@ impl Simulation {
     }
 }
 
-/// `count` operations; every moment some are under way, and each happens somewhere in between.
+/// Simulates `count` overlapping operations. Each takes effect between its call and its return.
 fn simulate(seed: u64, count: u64) -> History {
     let rng = StdRng::seed_from_u64(seed);
     let mut sim = Simulation { rng, base: State::empty(), state: State::empty(), log: Log::new(), next_value: 0 };
@@ -146,7 +146,7 @@ fn right_histories_pass() {
     }
 }
 
-/// The search by key starts from nothing, so the base becomes writes that came before.
+/// Turns the base state into earlier writes, because the linearizability search starts from an empty store.
 fn with_base(history: &History) -> Vec<Op> {
     let writes = history.base.keys.iter().map(|(key, (revision, value))| Op {
         call: 0,
@@ -404,7 +404,7 @@ fn read(call: u64, returned: u64, value: Option<&str>) -> Op {
     op(call, returned, Action::Read { key: "k".to_owned() }, Answer::Value { revision: 0, version })
 }
 
-/// Revisions play no part in the search.
+/// The linearizability search ignores revisions.
 const DONE: Answer = Answer::Written { revision: 0 };
 const REFUSED: Answer = Answer::Refused { revision: 0 };
 
@@ -471,7 +471,7 @@ fn the_search_allows_what_overlapping_and_unknown_operations_may_do() {
     }
 }
 
-/// One stale read in a long, busy history is found, and quickly enough to be of use.
+/// The search finds a single stale read in a long, busy history, and does so fast enough to be useful.
 #[test]
 fn the_search_finds_one_lie_among_many_operations() {
     let mut found = 0;
@@ -482,7 +482,7 @@ fn the_search_finds_one_lie_among_many_operations() {
         }
         match linear::check(&with_base(&history)) {
             Err((_, Verdict::Broken)) => found += 1,
-            // An older version may still be right where operations overlap.
+            // An older version can still be valid when operations overlap.
             Ok(_) => {}
             Err((key, verdict)) => panic!("seed {seed}: {key} is {verdict:?}"),
         }

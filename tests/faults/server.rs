@@ -1,4 +1,5 @@
-//! The real binary as a child process: start, ready, kill, pause, stop; its output kept for reports.
+//! Runs the real binary as a child process that can be started, killed, paused and stopped. Its output is kept for
+//! failure reports.
 
 use super::http::Client;
 use super::ports::free_port;
@@ -11,12 +12,12 @@ use std::time::{Duration, Instant};
 
 const START_WITHIN: Duration = Duration::from_secs(30);
 
-/// How to start a member; the address stays the same through restarts.
+/// A member's launch settings. The address stays the same across restarts.
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
     pub(crate) data_dir: PathBuf,
     pub(crate) address: SocketAddr,
-    /// Flags besides these, as `--name=value`.
+    /// Additional flags, as `--name=value`.
     pub(crate) flags: Vec<String>,
     output: PathBuf,
 }
@@ -38,17 +39,17 @@ impl Setup {
         Client::new(self.address, Duration::from_secs(10))
     }
 
-    /// A client that is patient enough for a blocking read.
+    /// Returns a client whose timeout is long enough for a blocking read.
     pub(crate) fn waiting_client(&self) -> Client {
         Client::new(self.address, Duration::from_secs(90))
     }
 
-    /// Everything the member has said since it was first started.
+    /// Returns the member's output so far, across restarts.
     pub(crate) fn output(&self) -> String {
         std::fs::read(&self.output).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
     }
 
-    /// Starts the output anew. The member appends, so a running one goes on at the new beginning.
+    /// Truncates the output file. A running member appends, so it continues at the new start.
     pub(crate) fn forget_output(&self) {
         File::create(&self.output).expect("the output file");
     }
@@ -59,7 +60,7 @@ impl Setup {
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
 
-    /// Starts the process and does not wait for anything.
+    /// Starts the process without waiting for it.
     pub(crate) fn launch(&self) -> Server {
         let output = File::options().create(true).append(true).open(&self.output).expect("the output file");
         let child = Command::new(binary())
@@ -89,7 +90,7 @@ impl Setup {
         server
     }
 
-    /// Starts the process, which must refuse; returns what it said.
+    /// Starts the process, asserts that it refuses to start, and returns its output.
     pub(crate) fn start_refused(&self) -> String {
         self.forget_output();
         let mut server = self.launch();
@@ -134,14 +135,14 @@ impl Server {
         self.child.try_wait().expect("the child can be waited for").is_none()
     }
 
-    /// SIGKILL, and nothing of it is left on return. It must have been running until then.
+    /// Sends SIGKILL and waits for the process to exit. Panics if it had exited already.
     pub(crate) fn kill(mut self) {
         assert!(self.is_running(), "the member had ended by itself:\n{}", self.setup.tail());
         self.signal(Signal::KILL);
         self.child.wait().expect("the child can be waited for");
     }
 
-    /// SIGSTOP, and no thread runs any more on return.
+    /// Sends SIGSTOP and waits until every thread has stopped.
     pub(crate) fn pause(&self) {
         self.signal(Signal::STOP);
         let tasks = format!("/proc/{}/task", self.child.id());
@@ -155,12 +156,12 @@ impl Server {
         });
     }
 
-    /// SIGTERM, without waiting.
+    /// Sends SIGTERM without waiting.
     pub(crate) fn ask_to_stop(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// SIGTERM, then waits for the end. The time it took comes with the status.
+    /// Sends SIGTERM and waits. Returns the exit status and how long the exit took.
     pub(crate) fn terminate(mut self, within: Duration) -> (ExitStatus, Duration) {
         let begun = Instant::now();
         self.signal(Signal::TERM);
@@ -207,7 +208,7 @@ pub(crate) fn put_some(client: &mut Client, name: &str, count: usize, bytes: usi
     (0..count).map(put).collect()
 }
 
-/// Every one of these is there, as it was acknowledged.
+/// Asserts that every acknowledged write is present, with its value and revision.
 pub(crate) fn expect_all(client: &mut Client, acknowledged: &[(String, String, i64)]) {
     for (key, value, revision) in acknowledged {
         let answer = client.get(&format!("/v1/kv/{key}")).expect("an answer");

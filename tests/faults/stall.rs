@@ -1,5 +1,5 @@
-//! A disk that does not answer: the member refuses at once what needs it, heals when it does, gives up
-//! when told to, and can be stopped meanwhile.
+//! Stalled disks. The member immediately rejects requests that need the disk, recovers when the disk does, exits if
+//! configured to, and can still be stopped.
 
 use super::http::Client;
 use super::server::{Setup, expect_all, put_some};
@@ -7,16 +7,16 @@ use super::strace::Injection;
 use super::{eventually, skipped};
 use std::time::{Duration, Instant};
 
-/// Two of the longest election timeouts, by default.
+/// Twice the default maximum election timeout.
 const STALLED_AFTER: Duration = Duration::from_millis(1200);
 
-/// Makes the log's next flush take so many seconds.
+/// Delays the log's next flush by `seconds`.
 fn hang(pid: u32, seconds: u64, scratch: &std::path::Path) -> Result<Injection, String> {
     let micros = seconds * 1_000_000;
     Injection::attach(pid, &format!("fsync,fdatasync:delay_enter={micros}:when=1"), scratch)
 }
 
-/// A write that reaches the log and stays there; its answer, if one comes.
+/// Starts a write that gets stuck in the log. The thread returns the response, if there is one.
 fn pending(setup: &Setup) -> std::thread::JoinHandle<Option<(u16, serde_json::Value)>> {
     let mut client = setup.client();
     std::thread::spawn(move || {
@@ -126,7 +126,7 @@ fn a_disk_that_stays_stalled_ends_the_process() {
     let writer = std::thread::spawn(move || client.request("PUT", "/v1/kv/pending?timeout=60s", &[], b"x"));
     eventually("it gives up", Duration::from_secs(20), || setup.output().contains("disk-stall-abort").then_some(()));
     assert!(begun.elapsed() >= Duration::from_secs(3), "it gave up before its time");
-    // The last of a process goes when the kernel gets the thread back that waits for the disk.
+    // The process cannot finish exiting until its thread that waits for the disk is released.
     drop(injection);
     let status = server.wait(Duration::from_secs(20));
     assert_eq!(status.code(), Some(74), "{}", setup.output());

@@ -1,4 +1,4 @@
-//! System calls that fail when asked to: strace's injection, attached to the running member.
+//! Makes a running member's system calls fail, using strace's fault injection.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -14,7 +14,8 @@ pub(crate) struct Injection {
 }
 
 impl Injection {
-    /// `fault` is what strace's `inject=` takes, as `fdatasync:error=EIO`. `Err` says why there can be none here.
+    /// Attaches strace. `fault` is the argument of its `inject=`, such as `fdatasync:error=EIO`. The error says why
+    /// injection is not possible on this machine.
     pub(crate) fn attach(pid: u32, fault: &str, scratch: &Path) -> Result<Self, String> {
         let log = scratch.join("strace.log");
         let calls = fault.split(':').next().unwrap_or(fault);
@@ -68,7 +69,8 @@ impl Drop for Injection {
         while self.child.try_wait().is_ok_and(|status| status.is_none()) && Instant::now() < patience {
             std::thread::sleep(Duration::from_millis(5));
         }
-        // It does not notice the end of a member that ends during an injected delay; the kernel lets go of that.
+        // strace does not notice a member that exits during an injected delay. Killing it makes the kernel release that
+        // member.
         let _already_gone = self.child.kill();
         let _already_gone = self.child.wait();
     }

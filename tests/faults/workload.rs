@@ -1,5 +1,4 @@
-//! Clients that write, compare, delete, count and read through REST until told to stop, and journal
-//! what they were told.
+//! Clients that write, compare-and-swap, delete, count and read through REST until stopped, and record the responses.
 
 use super::act::{Manner, perform};
 use super::http::Client;
@@ -12,12 +11,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Operations on one key before it is retired: what the search for a linear order can bear.
+/// Operations on one key before it is retired. The linearizability search cannot handle many more.
 const KEY_OPS_MAX: u32 = 120;
 const KEYS: usize = 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The keys in use, and the source of unique values. Lives through all restarts.
+/// The keys in use, and the source of unique values. It is kept across server restarts.
 #[derive(Debug)]
 pub(crate) struct Pool {
     slots: Mutex<Vec<(Key, u32)>>,
@@ -59,7 +58,7 @@ impl Pool {
     }
 }
 
-/// Clients at work. `stop` ends them and hands over their journals.
+/// The running clients. `stop` ends them and returns their operations.
 pub(crate) struct Workload {
     stopping: Arc<AtomicBool>,
     answered: Arc<AtomicU64>,
@@ -100,7 +99,7 @@ struct Worker {
     pool: Arc<Pool>,
     client: Client,
     rng: StdRng,
-    /// The newest version of each key that this client saw: what its conditions expect.
+    /// The newest version of each key that this client has seen. Its conditional writes expect that version.
     known: BTreeMap<Key, Option<Version>>,
 }
 
@@ -153,7 +152,7 @@ impl Worker {
         }
     }
 
-    /// Unique, and now and then long enough to reach over a page of the log.
+    /// Returns a unique value, occasionally long enough to cross a page boundary in the log.
     fn value(&mut self) -> String {
         let padding = if self.rng.random_ratio(1, 20) { self.rng.random_range(1..6_000) } else { 0 };
         format!("v{}{}", self.pool.unique(), "-".repeat(padding))

@@ -1,4 +1,4 @@
-//! What all clients have in common: whom they ask, how they record it, and the operations they make.
+//! Code shared by all simulated clients: choosing a member, sending operations, and recording the results.
 
 use super::ledger::{Branch, Fate, Ledger, Read, Write};
 use super::net::{Home, Net, Reach};
@@ -15,7 +15,7 @@ use tenure::model::{
 use tenure::raft::MemberId;
 use tenure::service::{Answer, Consistency, Context, ReadOptions};
 
-/// Above every timeout that a request is sent with.
+/// The client's own timeout. It is longer than any request's timeout.
 const PATIENCE: Duration = Duration::from_secs(9);
 
 pub(crate) struct Client {
@@ -27,7 +27,7 @@ pub(crate) struct Client {
     asked: u64,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 pub(crate) enum Settled<T> {
     Answer(Answer<T>),
     Refused,
@@ -48,7 +48,7 @@ impl Client {
         tokio::time::sleep(Duration::from_millis(self.rng.between(low_ms, high_ms))).await;
     }
 
-    /// A name that is used once.
+    /// Returns a unique name.
     pub(crate) fn fresh(&mut self, what: &str) -> String {
         self.asked += 1;
         format!("{what} {}-{}", self.name, self.asked)
@@ -63,7 +63,7 @@ impl Client {
         Context::new(Caller::Anonymous, Duration::from_millis(self.rng.between(300, 2_500)))
     }
 
-    /// Asks a member, and notes what an answer proves of the store's revision.
+    /// Sends a request to a member and classifies the outcome. A fault response is a violation.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,
         to: MemberId,
@@ -81,7 +81,7 @@ impl Client {
         }
     }
 
-    /// Proposes a transaction at a member. The reply is there if the answer was.
+    /// Proposes a transaction through a member. Returns its outcome, and the reply if one arrived.
     pub(crate) async fn txn(
         &mut self,
         to: MemberId,
@@ -109,7 +109,7 @@ impl Client {
         }
     }
 
-    /// One recorded write; with an idempotency key it is repeated elsewhere until it is settled.
+    /// Performs and records a write. With an idempotency key, it makes up to 12 attempts on random members.
     pub(crate) async fn write(&mut self, write: Write, txn: Txn) -> (Fate, Option<Reply>) {
         let floor = self.ledger.floor();
         let idempotency = write.repeated.then(|| idempotency(&write.who));
@@ -129,7 +129,7 @@ impl Client {
                 self.think(20, 400).await;
             }
         }
-        // That one attempt did not happen says nothing of an earlier one.
+        // A rejected retry says nothing about an earlier attempt with an unknown outcome.
         if unknown && fate == Fate::No {
             fate = Fate::Unknown;
         }
@@ -138,7 +138,7 @@ impl Client {
         (fate, reply)
     }
 
-    /// One recorded read, anywhere; what was seen.
+    /// Performs and records a read on a random member. Returns the keys that it saw.
     pub(crate) async fn read(&mut self, range: KeyRange, linearizable: bool, at: Revision) -> Option<Vec<KeyValue>> {
         let to = self.anyone()?;
         self.read_from(to, range, linearizable, at).await
@@ -195,7 +195,7 @@ pub(crate) fn one(op: Op) -> Txn {
     Txn { success: vec![op], ..Txn::default() }
 }
 
-/// A write whose fate is still to be found out.
+/// Creates the record of a write whose outcome is not known yet.
 pub(crate) fn write(who: String, success: Branch) -> Write {
     Write { who, success, failure: Branch::default(), expected: Vec::new(), floor: 0, repeated: false, fate: Fate::No }
 }

@@ -1,9 +1,8 @@
-//! One simulated machine: a disk that outlives its process, and a process with a runtime and a clock of
-//! its own.
+//! One simulated machine: a disk that outlives its process, and a process with its own runtime and clock.
 //!
-//! Each process has a current-thread runtime with paused time, driven a tick at a time. So to kill it is
-//! to drop its runtime, with all that runs on it; to pause it is to leave its ticks out, and then its
-//! clock jumps, as after SIGSTOP. The log's writer runs inline, between simulated syncs.
+//! Each process has a current-thread runtime with paused time, driven one tick at a time. Killing the process drops its
+//! runtime and all of its tasks. Pausing it skips its ticks, so its clock jumps afterwards, as after SIGSTOP. The log
+//! writer runs inline, between simulated syncs.
 
 use super::ledger::Ledger;
 use super::net::{Home, Net};
@@ -31,12 +30,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 pub(crate) const CLUSTER: u64 = 0x7e57;
-/// Who begins the cluster, again if a power cut takes what it had begun with.
+/// The member that bootstraps the cluster. It does so again if a power cut wipes its log.
 const FOUNDER: MemberId = 1;
-/// Where the simulated wall clocks begin.
+/// The start time of the simulated wall clocks.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// A runtime whose time stands still between ticks.
+/// Builds a runtime whose time is paused between ticks.
 pub(crate) fn runtime() -> Runtime {
     let built = Builder::new_current_thread().enable_all().start_paused(true).max_blocking_threads(2).build();
     built.expect("a runtime can be built")
@@ -62,7 +61,7 @@ impl Clock for SimClock {
     }
 }
 
-/// What apply tells, on its way to the hub, the lessor and the ledger.
+/// Forwards applied changes to the watch hub, the lessor and the ledger.
 #[derive(Debug)]
 struct Feed {
     watchers: Watchers,
@@ -74,7 +73,8 @@ struct Feed {
 
 impl Publisher for Feed {
     fn notify(&self, changes: &Changes) {
-        // Whoever hears of it may act at once, while this thread waits for its turn and the clock goes on.
+        // Read the time first: a notified task may act at once, while this thread is descheduled and the clock
+        // advances.
         let known_us = self.net.now_us();
         self.watchers.notify(changes);
         if changes.namespace == DEFAULT_ID && !changes.events.is_empty() {
@@ -88,7 +88,7 @@ impl Publisher for Feed {
     }
 }
 
-/// What a process is made of.
+/// A running member process.
 pub(crate) struct Process {
     runtime: Option<Runtime>,
     origin: Instant,
@@ -100,7 +100,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Whether what it had logged before its start is applied again.
+    /// Returns whether the process has reapplied the log that it had at startup.
     pub(crate) fn recovered(&self) -> bool {
         let _entered = self.runtime.as_ref().map(|runtime| runtime.enter());
         self.consensus.state().recovered
@@ -144,12 +144,12 @@ pub(crate) struct Host {
     pub(crate) down_until_us: u64,
     hangs_until_us: u64,
     wall_offset_ms: Arc<AtomicI64>,
-    /// It was taken out of the cluster and does not come back.
+    /// Whether it was removed from the cluster. A retired host never restarts.
     pub(crate) retired: bool,
     rng: Rng,
 }
 
-/// What all hosts have in common.
+/// State shared by all hosts.
 #[derive(Clone)]
 pub(crate) struct Setting {
     pub(crate) swarm: Swarm,
@@ -193,7 +193,7 @@ impl Host {
         self.process.is_some()
     }
 
-    /// Starts the process on what its disk holds.
+    /// Starts the process from the contents of its disk.
     pub(crate) fn start(&mut self, setting: &Setting) -> Result<(), String> {
         let runtime = runtime();
         self.life += 1;
@@ -304,7 +304,7 @@ impl Host {
         let Some(runtime) = &process.runtime else { return };
         runtime.block_on(async {
             if stood_us > 2 * tick_us {
-                // It stood still: its timers all find themselves late at once.
+                // The process was paused: jump its clock, so that all overdue timers fire at once.
                 let ahead = Duration::from_micros(stood_us - tick_us);
                 let left = target.saturating_duration_since(Instant::now());
                 tokio::time::advance(ahead.min(left)).await;
@@ -326,10 +326,10 @@ impl Host {
         self.wall_offset_ms.store(offset_ms, Ordering::Relaxed);
     }
 
-    /// Ends the process between two instructions. `survivors` is of a power cut.
+    /// Kills the process abruptly. `survivors` simulates a power cut, and selects which unsynced writes survive.
     pub(crate) fn kill(&mut self, net: &Net, survivors: Option<Survivors>) {
         net.move_out(self.id);
-        // What the old process still does to its disk while it is taken apart must not count.
+        // Fork the disk, so that writes by the old process during its teardown are discarded.
         let disk = self.disk.fork();
         match survivors {
             Some(survivors) => disk.crash(survivors),
@@ -343,7 +343,7 @@ impl Host {
     }
 }
 
-/// The log's disk: a sync takes its time, and what came meanwhile is in the next one.
+/// Simulates the log's disk. Each sync takes a random time, and writes that arrive meanwhile go into the next one.
 async fn pump_log(wal: Wal, mut rng: Rng, sync_us: (u64, u64), hung: Arc<AtomicBool>) {
     loop {
         tokio::time::sleep(Duration::from_micros(rng.between(sync_us.0, sync_us.1))).await;
@@ -353,7 +353,7 @@ async fn pump_log(wal: Wal, mut rng: Rng, sync_us: (u64, u64), hung: Arc<AtomicB
     }
 }
 
-/// Says what went on when something goes wrong.
+/// A trace of the run's events, printed on failure.
 #[derive(Debug, Default)]
 pub(crate) struct Trace(Mutex<Vec<String>>);
 

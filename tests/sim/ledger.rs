@@ -1,5 +1,5 @@
-//! What happened in a run, as seen from outside: what every member applied, and what every client asked
-//! and was told. The invariants judge it, some while it goes on and the rest at its end.
+//! The record of a run: what every member applied, and every client's requests and responses. Some invariants check it
+//! during the run, and the rest at the end.
 
 use super::invariants::{Election, LogMatching, MemberRevisions, StateMachine};
 use bytes::Bytes;
@@ -29,10 +29,10 @@ pub(crate) struct Book {
     pub(crate) told: BTreeMap<Revision, Told>,
     /// When a member first applied a revision.
     pub(crate) local_us: BTreeMap<(MemberId, Revision), u64>,
-    /// The greatest revision that any client was told with certainty.
+    /// The highest revision acknowledged to any client.
     pub(crate) acked_max: Revision,
     pub(crate) writes: Vec<Write>,
-    /// Answered writes in other namespaces, which know what they must come to.
+    /// The number of acknowledged writes in other namespaces. Their clients check the results themselves.
     pub(crate) elsewhere: u64,
     pub(crate) reads: Vec<Read>,
     pub(crate) counters: BTreeMap<Bytes, Counter>,
@@ -46,7 +46,7 @@ pub(crate) struct Book {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// With what the member answered: whether the compares held, and the revision.
+    /// Acknowledged, with the revision and whether the compares succeeded.
     Acked {
         revision: Revision,
         succeeded: bool,
@@ -55,7 +55,7 @@ pub(crate) enum Fate {
     Unknown,
 }
 
-/// What one branch of a transaction writes. Values are used once in a run, except by deletes.
+/// The writes of one transaction branch. Every put value is unique within a run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Branch {
     pub(crate) puts: Vec<(Bytes, Bytes)>,
@@ -67,11 +67,11 @@ pub(crate) struct Write {
     pub(crate) who: String,
     pub(crate) success: Branch,
     pub(crate) failure: Branch,
-    /// Keys and the mod revisions that they must have.
+    /// The compares: keys and their expected mod revisions.
     pub(crate) expected: Vec<(Bytes, Revision)>,
-    /// The greatest revision that anyone had been told before this was asked.
+    /// The highest revision acknowledged to any client before this write was sent.
     pub(crate) floor: Revision,
-    /// Several attempts under one idempotency key.
+    /// Whether the write is retried with an idempotency key.
     pub(crate) repeated: bool,
     pub(crate) fate: Fate,
 }
@@ -81,14 +81,14 @@ pub(crate) struct Read {
     pub(crate) who: String,
     pub(crate) linearizable: bool,
     pub(crate) floor: Revision,
-    /// What the answer says it reflects, and the older revision that was asked for, if any.
+    /// The revision in the response header. `at` is the revision that was read, which may be older.
     pub(crate) revision: Revision,
     pub(crate) at: Revision,
     pub(crate) range: KeyRange,
     pub(crate) seen: Vec<KeyValue>,
 }
 
-/// A counter that is added to under idempotency keys.
+/// A counter that is incremented with idempotency keys.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counter {
     pub(crate) acked: Vec<i64>,
@@ -115,16 +115,16 @@ pub(crate) struct LeaseLife {
     pub(crate) id: LeaseId,
     pub(crate) key: Bytes,
     pub(crate) ttl_us: u64,
-    /// When the last renewal was sent that was answered, or the grant.
+    /// When the last acknowledged renewal, or else the grant, was sent.
     pub(crate) sent_us: u64,
-    /// Ended on purpose, or perhaps never there: nothing is promised.
+    /// Whether the lease is exempt from checks, because the write of its key was not acknowledged.
     pub(crate) void: bool,
 }
 
 /// A key, and its value at two revisions.
 pub(crate) type Differs = (Bytes, Option<Bytes>, Option<Bytes>);
 
-/// What somebody was told of the past.
+/// The result of a history operation.
 #[derive(Debug, Clone)]
 pub(crate) enum Look {
     Diff {
@@ -134,7 +134,7 @@ pub(crate) enum Look {
         to: Revision,
         seen: Vec<Differs>,
     },
-    /// The newest revision at a time; `floor` is what anybody knew when it was asked for.
+    /// A lookup of the newest revision at a time. `floor` is the highest revision acknowledged before the request.
     Find {
         who: String,
         at_ms: u64,
@@ -156,7 +156,7 @@ pub(crate) struct Grant {
     pub(crate) key: Bytes,
     pub(crate) token: Revision,
     pub(crate) member: MemberId,
-    /// What the answer reflects.
+    /// The revision in the response header.
     pub(crate) revision: Revision,
     pub(crate) asked_us: u64,
     pub(crate) told_us: u64,
@@ -179,12 +179,12 @@ impl Ledger {
         !self.0.lock().violations.is_empty()
     }
 
-    /// A process that has been killed says nothing any more.
+    /// Marks a process as killed, so that its later faults are ignored.
     pub(crate) fn dies(&self, member: MemberId, life: u64) {
         self.0.lock().dead.insert((member, life));
     }
 
-    /// A process ends itself.
+    /// Records a fatal fault as a violation, unless the process has been killed.
     pub(crate) fn fault(&self, member: MemberId, life: u64, fault: &Fault) {
         let mut book = self.0.lock();
         if !book.dead.contains(&(member, life)) {
@@ -192,7 +192,7 @@ impl Ledger {
         }
     }
 
-    /// A member has applied these revisions; the view is of the state right after.
+    /// Records that a member has applied these revisions. `view` is its state right afterwards.
     pub(crate) fn applied(&self, member: MemberId, now_us: u64, revisions: &[RevisionEvents], view: Option<&View>) {
         let mut book = self.0.lock();
         let book = &mut *book;
@@ -210,7 +210,7 @@ impl Ledger {
         book.violations.extend(found);
     }
 
-    /// The floor for what is asked now.
+    /// Returns the highest acknowledged revision, which a request sent now must reflect.
     pub(crate) fn floor(&self) -> Revision {
         self.0.lock().acked_max
     }

@@ -1,12 +1,11 @@
-//! The seeded simulation: the real consensus adapter, service and machine of three to six members, over
-//! simulated disks, an in-memory transport and clocks that only the simulation moves, under faults.
+//! The seeded simulation. It runs the real consensus adapter, service and state machine for three to six members, under
+//! faults, with simulated disks, an in-memory transport and simulated clocks.
 //!
-//! One seed is one run. `TENURE_SIM_SEEDS=first..last` chooses the seeds (both included), or one, and
-//! `TENURE_SIM_FAULTS=Late,Pause` the kinds of faults that all of them have. A seed repeats what is drawn
-//! here: sizes, delays, losses, faults, what clients ask and when. It does not repeat openraft's election
-//! timeouts and the choices of `select!`, which come from the thread's own randomness, nor the moment at
-//! which work on a blocking thread ends: so a failure comes back often rather than always. To see the same
-//! failure again, run its seed a few times.
+//! Each seed is one run. `TENURE_SIM_SEEDS` selects one seed or an inclusive range `first..last`, and
+//! `TENURE_SIM_FAULTS=Late,Pause` selects the kinds of fault for all of them. A seed fixes the simulation's random
+//! choices: sizes, delays, losses, faults, and the clients' requests and timing. It does not fix openraft's election
+//! timeouts or the branch order of `select!`, which use thread-local randomness, nor when work on a blocking thread
+//! finishes. So a failure reproduces often but not always: run its seed a few times.
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,
@@ -37,14 +36,14 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use world::Report;
 
-/// Runs at once: what a machine of two cores has.
+/// How many seeds run in parallel, sized for a two-core machine.
 const THREADS: usize = 2;
 
 thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Panics of this thread's tasks since the last call: a runtime keeps them to itself.
+/// Returns the panics of this thread's tasks since the last call. The runtime would otherwise swallow them.
 fn panics() -> Vec<String> {
     PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()))
 }
@@ -119,7 +118,7 @@ fn seeds_keep_every_invariant() {
         return;
     }
     assert!(sum(|report| report.faults) >= 5 * runs, "too few faults acted");
-    // Far below the usual 107: elections, which no seed repeats, move the sum.
+    // The limit is far below the usual 107 per run, because elections are not deterministic and change the total.
     assert!(sum(|report| report.acked) >= 50 * runs, "too few writes were acknowledged");
     assert!(sum(|report| report.elsewhere) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");

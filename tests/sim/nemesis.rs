@@ -1,4 +1,4 @@
-//! The faults of a run: what is done to its machines and its network, when, and when it is over.
+//! Schedules a run's faults: injects them into the machines and the network, and ends them again.
 
 use super::host::Trace;
 use super::rng::Rng;
@@ -12,16 +12,16 @@ use tenure::storage::simdisk::Survivors;
 
 const ASKED: Duration = Duration::from_secs(3);
 
-/// When the next fault is due, and what mends the last ones.
+/// The fault schedule: when the next fault is due, and the pending repairs.
 pub(crate) struct Nemesis {
     rng: Rng,
     next_us: u64,
-    /// Who led when it was last looked.
+    /// The leader at the previous step.
     led: Option<MemberId>,
     mends: Vec<(u64, Mend)>,
-    /// When a snapshot or a compaction is due, beside the faults.
+    /// When the next snapshot or compaction is due. These are independent of the faults.
     upkeep_us: u64,
-    /// Faults that acted.
+    /// How many faults took effect.
     pub(crate) acted: u64,
 }
 
@@ -35,7 +35,7 @@ impl Nemesis {
         Self { rng, next_us: 1_500_000, led: None, mends: Vec::new(), upkeep_us: 1_000_000, acted: 0 }
     }
 
-    /// What is due now.
+    /// Performs the repairs, maintenance and faults that are due.
     pub(crate) fn step(&mut self, world: &mut World) {
         let now_us = world.now_us();
         let (due, later) = std::mem::take(&mut self.mends).into_iter().partition(|(at, _)| *at <= now_us);
@@ -71,7 +71,7 @@ impl Nemesis {
         world.now_us() + self.rng.between(low_ms, high_ms) * 1000
     }
 
-    /// A member that is up; mostly the leader, where most can go wrong.
+    /// Picks a running member, usually the leader, where the most can go wrong.
     fn victim(&mut self, world: &World) -> Option<MemberId> {
         let up = world.up();
         let leader = world.leader().filter(|_| self.rng.percent(60));
@@ -83,7 +83,7 @@ impl Nemesis {
         self.mends.push((until_us, Mend::Link(from, to)));
     }
 
-    /// Answers what was done, if anything was.
+    /// Injects the fault. Returns a description, or `None` if nothing was done.
     fn act(&mut self, fault: Fault, world: &mut World) -> Option<String> {
         let victim = self.victim(world)?;
         match fault {
@@ -116,7 +116,7 @@ impl Nemesis {
             Fault::WallStep => {
                 let offset_ms = i64::try_from(self.rng.below(7_200_000)).unwrap_or(0) - 3_600_000;
                 world.step_wall(victim, offset_ms);
-                // Whoever measures leadership by it must not go on leading.
+                // Usually isolate it too: a leader that relied on the wall clock would wrongly keep leading.
                 if self.rng.percent(75) {
                     self.divide(Fault::Isolate, victim, world);
                 }
@@ -133,7 +133,7 @@ impl Nemesis {
         Some(format!("member {victim}"))
     }
 
-    /// What goes on all the time in runs that have it.
+    /// Triggers snapshots and compactions, in runs that enable them.
     fn upkeep(&mut self, world: &World) -> Option<()> {
         let up = world.up();
         let home = world.net().home(*self.rng.pick(&up)?)?;
@@ -143,7 +143,7 @@ impl Nemesis {
             home.runtime.clone().spawn(async move { drop(home.consensus.storage().write_snapshot(ASKED).await) });
         }
         if swarm.compactions {
-            // Mostly so near that slow watchers are left behind it.
+            // Usually keep so few revisions that slow watchers fall behind the compaction.
             let most = if self.rng.percent(60) { 8 } else { 200 };
             let keep = i64::try_from(self.rng.between(1, most)).unwrap_or(1);
             home.runtime.clone().spawn(async move {
@@ -200,8 +200,8 @@ impl Nemesis {
         Some(format!("member {victim}"))
     }
 
-    /// For long enough for an election. Answers to what the victim could still send are among what
-    /// waits, and what one of them brings about finds others still on their way.
+    /// Holds the victim's traffic for long enough to cause an election. Responses to its last requests are among the
+    /// held messages, and are released so that one takes effect while others are still in flight.
     fn hold_back(&mut self, victim: MemberId, world: &World) -> String {
         let (deaf_us, until_us) = (world.now_us(), self.until(world, 700, 1_800));
         let dumb_us = deaf_us + self.rng.between(20_000, 200_000);

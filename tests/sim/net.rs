@@ -1,10 +1,9 @@
-//! The network between members, and between them and clients: one queue of parcels in the order of
-//! their arrival.
+//! The simulated network between members and clients: one queue of messages (parcels), ordered by arrival time.
 //!
-//! Between members a call or a stream is as on a real connection: what is sent arrives once and, on one
-//! stream, in order, or the connection breaks. Calls overtake each other. Only calls on the control
-//! lane may be made to arrive twice. A parcel that meets a cut link vanishes, and its connection is
-//! reset later or never. What was sent to a member's earlier life never reaches the next.
+//! Calls and streams between members behave like real connections: a message arrives once, and in order within a
+//! stream, or the connection breaks. Calls can overtake each other. Only calls on the control lane may be duplicated. A
+//! parcel that hits a cut link is lost, and its connection is reset later or never. A parcel sent before a member
+//! restarted never reaches the new process.
 
 use super::rng::Rng;
 use super::swarm::Swarm;
@@ -24,10 +23,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// Where clients are.
+/// The network address of all clients.
 pub(crate) const CLIENTS: MemberId = 0;
 
-/// A member that runs.
+/// Handles to a running member.
 #[derive(Clone)]
 pub(crate) struct Home {
     pub(crate) runtime: Handle,
@@ -42,13 +41,13 @@ struct Wires {
     now_us: u64,
     rng: Rng,
     swarm: Swarm,
-    /// By time of arrival, and a number that keeps them apart.
+    /// Parcels in flight, keyed by arrival time and a sequence number that breaks ties.
     parcels: BTreeMap<(u64, u64), Parcel>,
     numbered: u64,
     cut: BTreeSet<(MemberId, MemberId)>,
-    /// What is added to the way between a member and the others.
+    /// Extra latency between a member and the other members.
     slow_us: BTreeMap<MemberId, u64>,
-    /// Since when, and until when, nothing arrives.
+    /// For each link, the start and end of the period in which its parcels are held.
     held_us: BTreeMap<(MemberId, MemberId), (u64, u64)>,
     homes: BTreeMap<MemberId, Home>,
     calm: bool,
@@ -58,7 +57,7 @@ struct Wires {
 struct Parcel {
     from: MemberId,
     to: MemberId,
-    /// The life it is meant for; `None` for clients.
+    /// Which process of the member it is addressed to. `None` for clients.
     life: Option<u64>,
     action: Action,
 }
@@ -126,19 +125,19 @@ impl Net {
         self.0.lock().slow_us.insert(to, by_us);
     }
 
-    /// Between the two, what would arrive arrives after the second.
+    /// Holds the parcels that would arrive during `between_us`, and delivers them after it.
     pub(crate) fn hold(&self, from: MemberId, to: MemberId, between_us: (u64, u64)) {
         self.0.lock().held_us.insert((from, to), between_us);
     }
 
-    /// A running member that is far behind the others, if there is one.
+    /// Returns a running member with extra latency, if there is one.
     pub(crate) fn slowed(&self) -> Option<MemberId> {
         let wires = self.0.lock();
         let slow = wires.slow_us.iter().filter(|(id, by_us)| **by_us > 0 && wires.homes.contains_key(id));
         slow.map(|(id, _)| *id).next()
     }
 
-    /// From now on nothing is lost, doubled, cut off or slow.
+    /// Ends all network faults: from now on nothing is lost, duplicated, cut or slowed.
     pub(crate) fn calm(&self) {
         let mut wires = self.0.lock();
         wires.calm = true;
@@ -147,7 +146,7 @@ impl Net {
         wires.held_us.clear();
     }
 
-    /// Moves the time, and hands over what has arrived by then.
+    /// Advances the time, and delivers the parcels that are due.
     pub(crate) fn deliver(&self, now_us: u64) {
         self.0.lock().now_us = now_us;
         loop {
@@ -170,8 +169,8 @@ impl Net {
         }
     }
 
-    /// Sends `action` on its way. It is dropped without being run if the connection is lost. Answers when
-    /// it will arrive, for what must not arrive before it.
+    /// Sends a parcel that runs `action` on arrival, or drops it if the connection is lost. Returns the arrival time,
+    /// so that later parcels can be ordered after it.
     fn send(&self, from: MemberId, to: MemberId, after: u64, action: impl FnOnce() + Send + 'static) -> u64 {
         let mut wires = self.0.lock();
         let life = wires.homes.get(&to).map(|home| home.life);
@@ -189,13 +188,13 @@ impl Net {
         at
     }
 
-    /// Whether a new connection can be made; if not, how long it takes to notice.
+    /// Checks whether a connection can be made. The error is how long the failure takes to notice.
     fn connects(&self, from: MemberId, to: MemberId) -> Result<(), Duration> {
         let mut wires = self.0.lock();
         if !wires.homes.contains_key(&to) {
             return Err(Duration::from_millis(1));
         }
-        // Half of the time there is a connection already, which nobody knows to be dead.
+        // On a cut link, half of the calls use an existing connection that is not yet known to be dead.
         if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent(50) {
             return Err(Duration::from_millis(wires.rng.between(5, 150)));
         }
@@ -208,12 +207,12 @@ impl Net {
         lane == Lane::Control && !wires.calm && wires.rng.below(10_000) < often
     }
 
-    /// As a member's transport.
+    /// Returns the transport for member `from`.
     pub(crate) fn wire(&self, from: MemberId) -> Wire {
         Wire { net: self.clone(), from }
     }
 
-    /// Has `ask` run at a member and brings its answer to a client. Run on the client's runtime.
+    /// Runs `ask` on a member and returns the result to the client. Call it on the clients' runtime.
     pub(crate) async fn ask<T: Send + 'static>(
         &self,
         to: MemberId,
@@ -241,7 +240,7 @@ impl Net {
     }
 }
 
-/// What became of a client's request.
+/// The network outcome of a client's request.
 #[derive(Debug)]
 pub(crate) enum Reach<T> {
     Got(T),
@@ -261,7 +260,7 @@ impl Wires {
         let slow_us = if from == CLIENTS || to == CLIENTS { 0 } else { slow(from).max(slow(to)) };
         let at = self.now_us + self.rng.between(low, high) + slow_us;
         match self.held_us.get(&(from, to)) {
-            // In order, and much faster than it was sent.
+            // Release held parcels in order, but 32 times faster than they were sent.
             Some((since, until)) if (*since..*until).contains(&at) => until + (at - since) / 32,
             _ => at,
         }
@@ -281,7 +280,7 @@ impl Wires {
         self.parcels.insert((at, self.numbered), parcel);
     }
 
-    /// What is lost keeps its connection hanging for a while; then it is reset.
+    /// Drops a parcel. Its connection hangs for a while and is then reset.
     fn strand(&mut self, parcel: Parcel) {
         let reset_us = self.now_us + self.rng.between(1_000, 1_500_000);
         let Parcel { action, .. } = parcel;
@@ -413,7 +412,7 @@ impl Wire {
     }
 }
 
-/// The asking end of a stream; the stream ends with it.
+/// The caller's end of a stream. Dropping it ends the stream.
 struct Open {
     broken: CancellationToken,
     at_home: mpsc::UnboundedReceiver<Result<Bytes, TransportError>>,
@@ -425,7 +424,7 @@ impl Drop for Open {
     }
 }
 
-/// One direction of a stream: in order and without a hole, or broken.
+/// One direction of a stream. It delivers in order and without gaps, or it breaks.
 struct Way {
     net: Net,
     from: MemberId,
@@ -436,7 +435,7 @@ struct Way {
     broken: CancellationToken,
 }
 
-/// Breaks the stream if what it guards is dropped on the way.
+/// A guard that breaks the stream if its parcel is dropped before it arrives.
 struct Carried {
     broken: CancellationToken,
     arrived: bool,
@@ -468,9 +467,9 @@ impl Way {
         let received = self.received.clone();
         let carried = Carried { broken: self.broken.clone(), arrived: false };
         let at = self.net.send(self.from, self.to, self.last.load(Ordering::Relaxed), move || {
-            // Whole, so that it is dropped with what carries it.
+            // Capture the whole guard, so that it is dropped with the closure.
             let mut carried = carried;
-            // After a loss nothing of the stream arrives any more.
+            // After a loss, nothing more arrives on this stream.
             let in_order = received.compare_exchange(number, number + 1, Ordering::Relaxed, Ordering::Relaxed);
             if in_order.is_ok() && !carried.broken.is_cancelled() {
                 carried.arrived = true;

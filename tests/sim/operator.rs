@@ -1,5 +1,4 @@
-//! Who changes the membership: adds a member, makes it a voter, and takes one out, through whatever
-//! member answers.
+//! A client that changes the membership through random members: it adds, promotes and removes members.
 
 use super::client::{Client, Settled};
 use super::host::member;
@@ -11,10 +10,10 @@ use std::time::Duration;
 use tenure::raft::MemberId;
 use tenure::service::{Context, NewMember};
 
-/// What is wanted of the machines.
+/// Requests between the operator and the world: membership changes to make, and hosts to start or retire.
 #[derive(Debug, Default)]
 pub(crate) struct Orders {
-    /// Changes asked for and not begun.
+    /// Changes that were requested but have not started.
     pub(crate) wanted: u64,
     pub(crate) boot: Vec<MemberId>,
     pub(crate) retire: Vec<MemberId>,
@@ -22,7 +21,7 @@ pub(crate) struct Orders {
     pub(crate) done: u64,
 }
 
-/// Never fewer voters than this, and never more members than that.
+/// The cluster keeps at least `VOTERS_MIN` voters and at most `MEMBERS_MAX` members.
 const VOTERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 6;
 const JOIN: Duration = Duration::from_secs(2);
@@ -44,7 +43,7 @@ impl Client {
         if grows { self.grow(orders).await } else { self.shrink(orders, &voters).await }
     }
 
-    /// The members and the voters, as some member knows them.
+    /// Returns the members and the voters, according to a random member.
     fn standing(&mut self) -> Option<(Vec<MemberId>, Vec<MemberId>)> {
         let to = self.anyone()?;
         let home = self.net.home(to)?;
@@ -59,18 +58,18 @@ impl Client {
             orders.next_id
         };
         let at = member(id);
-        // By etcd's manual it votes by itself.
+        // A member that is added in etcd's way becomes a voter automatically.
         let to_vote = self.rng.percent(50);
         let new = NewMember { id, name: at.name, peer_url: at.peer_url, client_url: at.client_url, to_vote };
         let (to, context) = (self.anyone()?, self.context());
         let added =
             self.ask(to, move |home| Box::pin(async move { home.service.membership().add(&context, new).await }));
-        // If it is not known whether it was added, it is there just in case.
+        // If the outcome is unknown, start the member just in case.
         if matches!(added.await, Settled::Refused | Settled::No) {
             return None;
         }
         orders.lock().boot.push(id);
-        // As its process asks when it starts; it may be done twice, or not at all.
+        // Send the join request that its process would send at startup. It may be applied twice, or not at all.
         let to = self.anyone()?;
         let join = move |home: Home| -> BoxFuture<'static, _> {
             Box::pin(async move { home.consensus.membership().add_joining(id, member(id), JOIN).await })

@@ -1,4 +1,4 @@
-//! A client that looks at what was, and now and then takes some of it back.
+//! A client that queries history, and sometimes reverts keys.
 
 use super::client::{Client, Settled, one, put};
 use super::ledger::Look;
@@ -7,7 +7,7 @@ use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Op, Revision};
 use tenure::service::{Answer, Point, ReadOptions, RevertOp};
 
 const KEYS: u64 = 12;
-/// Its own keys: nobody else takes a value for one that is written once.
+/// This client's key prefix. It is separate because other checks assume that each value is written only once.
 const OWN: &str = "r/";
 
 impl Client {
@@ -36,7 +36,7 @@ impl Client {
         }
     }
 
-    /// A revision that there has been lately.
+    /// Returns a random recent revision.
     fn lately(&mut self) -> Revision {
         let back = i64::try_from(self.rng.below(80)).unwrap_or(0);
         (self.ledger.floor() - back).max(1)

@@ -1,5 +1,5 @@
-//! Random numbers that a seed replays: splitmix64, forked for each part of a run so that one part's
-//! draws do not depend on another's.
+//! A seeded random number generator (splitmix64). Each part of a run gets its own fork, so that its numbers do not
+//! depend on another part's.
 
 #[derive(Debug, Clone)]
 pub(crate) struct Rng(u64);
@@ -17,22 +17,22 @@ impl Rng {
         mixed ^ (mixed >> 31)
     }
 
-    /// A generator of its own.
+    /// Returns an independent generator.
     pub(crate) fn fork(&mut self) -> Self {
         Self(self.next())
     }
 
-    /// In `0..bound`; 0 if that is empty.
+    /// Returns a number in `0..bound`, or 0 if that range is empty.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 { 0 } else { self.next() % bound }
     }
 
-    /// From `low` to `high`, both included.
+    /// Returns a number in `low..=high`.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in so many of a hundred cases.
+    /// Returns true with a probability of `percent` in 100.
     pub(crate) fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

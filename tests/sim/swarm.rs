@@ -1,36 +1,36 @@
-//! What one seed's run is made of: its size, its pace, and which kinds of faults it has. Each seed
-//! leaves some kinds out, so that none can hide what another would show.
+//! The parameters of one seed's run: its size, its timing, and its kinds of fault. Each seed omits some kinds, so that
+//! one kind cannot mask a bug that another would expose.
 
 use super::rng::Rng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
-    /// The process dies; what it wrote without a sync is still there.
+    /// The process dies. Its unsynced writes survive.
     Kill,
-    /// Power fails: of what was not synced, a random part is left.
+    /// Power fails. A random part of the unsynced writes survives.
     PowerCut,
     /// Power fails everywhere at once.
     PowerCutAll,
-    /// The process stands still.
+    /// The process is paused.
     Pause,
-    /// A member hears nobody and nobody hears it.
+    /// A member is partitioned from all others in both directions.
     Isolate,
-    /// A member is heard and hears nothing, or the other way round.
+    /// A member can send but not receive, or the reverse.
     OneWay,
-    /// Two halves.
+    /// The cluster is partitioned into two halves.
     Split,
-    /// What goes between a member and the others takes up to seconds.
+    /// Messages between one member and the others take up to seconds.
     Slow,
-    /// What others send a member, and then what it sends them, waits until it all arrives in order: a
-    /// network that carries nothing for a while and breaks no connection.
+    /// Messages to a member, and soon also from it, are held and then delivered in order. This models a network that
+    /// stalls without breaking connections.
     Late,
-    /// The log's disk does not answer.
+    /// The log's disk hangs.
     DiskHang,
     /// The wall clock jumps.
     WallStep,
-    /// Leadership is handed over.
+    /// Leadership is transferred.
     Transfer,
-    /// A member is added, made a voter, and later removed.
+    /// A member is added and promoted, or removed.
     Membership,
 }
 
@@ -54,32 +54,32 @@ pub(crate) const FAULTS: [Fault; 13] = [
 pub(crate) struct Swarm {
     pub(crate) members: u64,
     pub(crate) tick_us: u64,
-    /// How long the faults last; the healing comes after.
+    /// How long the fault phase lasts. The healing phase follows it.
     pub(crate) faulty_ms: u64,
     pub(crate) fault_every_ms: u64,
     pub(crate) faults: Vec<Fault>,
-    /// Of 100 members that come to lead, so many bring about a fault at once, where a term begins.
+    /// The percentage of leader changes that trigger a fault immediately, at the start of the term.
     pub(crate) faults_at_begin: u64,
     pub(crate) delay_us: (u64, u64),
-    /// Of 10,000 messages between members, so many are lost, and so many calls arrive twice.
+    /// Messages between members that are lost, per 10,000. `doubled` is the same rate for duplicated calls.
     pub(crate) lost: u64,
     pub(crate) doubled: u64,
-    /// Of 10,000 answers to clients, so many are lost.
+    /// Responses to clients that are lost, per 10,000.
     pub(crate) lost_answers: u64,
-    /// A sync takes as long.
+    /// The minimum and maximum duration of a sync.
     pub(crate) sync_us: (u64, u64),
     pub(crate) snapshot_log_bytes: u64,
     pub(crate) ring_bytes: usize,
     pub(crate) segment_bytes: u64,
     pub(crate) workers: u64,
-    /// Snapshots and compactions besides those that are due by themselves.
+    /// Whether to trigger extra snapshots, beyond the automatic ones. `compactions` does the same for compaction.
     pub(crate) snapshots: bool,
     pub(crate) compactions: bool,
-    /// Without them, the cluster stays below the feature level that has them.
+    /// Whether clients use namespaces. If not, the cluster stays below the feature level that introduced them.
     pub(crate) namespaces: bool,
 }
 
-/// The kinds of faults that `TENURE_SIM_FAULTS` names, instead of those that a seed draws.
+/// Returns the faults named in `TENURE_SIM_FAULTS`, which override the seed's choice.
 pub(crate) fn wanted() -> Option<Vec<Fault>> {
     let text = std::env::var("TENURE_SIM_FAULTS").ok()?;
     let named = |name: &str| FAULTS.into_iter().find(|fault| format!("{fault:?}") == name);

@@ -1,12 +1,12 @@
-//! A client that works in namespaces of its own: a counter there, and keys that end with their leases. What it does
-//! is nowhere in the ledger, so whatever reached the default namespace would be found there.
+//! A client that works in its own namespaces, with a counter and leased keys. Its operations are not recorded in the
+//! ledger, so any that leaked into the default namespace would be detected there.
 
 use super::client::{Client, Settled, one, put};
 use bytes::Bytes;
 use tenure::model::{KeyRange, LeaseChoice, LeaseLabel, NamespaceLimits, Op, RangeOp, Reply};
 use tenure::service::{Answer, LeaseGrant, ReadOptions};
 
-/// A namespace, and what its counter must come to.
+/// A namespace, and the counts of increments that bound its counter.
 #[derive(Default)]
 struct Stay {
     name: String,
@@ -32,7 +32,7 @@ impl Client {
         }
     }
 
-    /// Makes a namespace, under a name that none had before. Until all members can follow there are none.
+    /// Creates a namespace with a new name. Retries, because that fails until all members support namespaces.
     async fn settle(&mut self) -> Stay {
         loop {
             let name = self.fresh("n").replace(' ', "-");
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// Sets its limits, which are never reached, or ends it.
+    /// If `stays`, sets limits on the namespace that are never reached. Otherwise deletes it.
     async fn manage(&mut self, name: &str, stays: bool) {
         let Some(to) = self.anyone() else { return };
         let (context, name, keys) = (self.context(), name.to_owned(), 1000 + self.rng.below(10));
@@ -110,7 +110,7 @@ impl Client {
         });
         let found = match asked.await {
             Settled::Answer(answer) => answer.body.kvs,
-            // Gone, with what had been answered.
+            // The namespace is gone, and so are its acknowledged writes.
             Settled::Refused if stay.acked > 0 => {
                 return self.ledger.violate(format!("namespaces: {} is gone, and nobody ended it", stay.name));
             }
@@ -125,7 +125,7 @@ impl Client {
         }
     }
 
-    /// Grants a lease, hangs a key on it, and forgets both: they must end by themselves.
+    /// Grants a lease, attaches a key, and never renews it. Both must expire by themselves.
     async fn lease_there(&mut self, stay: &Stay) {
         let (Some(to), Ok(id)) = (self.anyone(), i64::try_from(self.rng.next() >> 2)) else { return };
         let (context, name, ttl_ms) = (self.context(), stay.name.clone(), self.rng.between(1_000, 3_000));

@@ -1,4 +1,4 @@
-//! The clients of a run: writers and readers, watchers, holders of leases and of locks.
+//! The clients of a run: writers, readers, watchers, lease holders and lock holders.
 
 use super::client::{Client, Settled, idempotency, modified_at, one, put, write};
 use super::invariants::GUARDED;
@@ -48,7 +48,7 @@ impl Client {
         }
     }
 
-    /// Reads from one member all the time, so that somebody waits there whatever happens to it.
+    /// Reads from one member continuously, so that a read is usually pending there when a fault hits.
     pub(crate) async fn probe(mut self, member: MemberId) {
         while !self.is_over() {
             self.read_from(member, KeyRange::prefix("k/"), true, 0).await;
@@ -64,7 +64,7 @@ impl Client {
         self.write(Write { repeated, ..write(who, branch) }, txn).await;
     }
 
-    /// Several keys at two depths, in either branch.
+    /// Runs a nested transaction that writes keys in either branch.
     async fn nested(&mut self) {
         let (who, value) = self.value();
         let first = self.rng.below(KEYS);
@@ -95,7 +95,7 @@ impl Client {
         seen.and_then(|seen| seen.first().map(|kv| kv.mod_revision)).unwrap_or(0)
     }
 
-    /// Compare and swap on what was read before.
+    /// Reads a key, then does a compare-and-swap on it.
     async fn swap(&mut self) {
         let (key, (who, value)) = (self.key(), self.value());
         let expected = self.seen(&key).await;
@@ -114,7 +114,7 @@ impl Client {
         self.write(write(who, Branch { puts: Vec::new(), deletes: vec![key] }), txn).await;
     }
 
-    /// Adds to a counter, again and again under one idempotency key until that is settled.
+    /// Increments a counter, with up to 15 attempts under one idempotency key.
     async fn count(&mut self) {
         let (counter, who) = (Bytes::from(format!("c/{}", self.rng.below(COUNTERS))), self.fresh("add"));
         let add = Op::Add {
@@ -153,7 +153,7 @@ impl Client {
         }
     }
 
-    /// A key with a TTL of its own.
+    /// Writes a key with its own TTL.
     async fn vanishing(&mut self) {
         let (who, value) = self.value();
         let key = Bytes::from(format!("t/{who}"));
@@ -184,7 +184,7 @@ impl Client {
         }
     }
 
-    /// Watches, now here and now there, each time from where it was.
+    /// Opens one watch after another on random members, usually resuming where the last one ended.
     pub(crate) async fn follow(mut self) {
         let mut position: Option<Revision> = None;
         while !self.is_over() {
@@ -198,7 +198,7 @@ impl Client {
                 2 => KeyRange::prefix("t/"),
                 _ => KeyRange::all(),
             };
-            // Mostly on from the last stream, else from some way back or ahead of it.
+            // Usually resume from the last stream. Otherwise start a little before or after the newest revision.
             let after = match self.rng.below(4) {
                 0 => self.ledger.floor() - 30 + i64::try_from(self.rng.below(45)).unwrap_or(0),
                 _ => position.unwrap_or(1),
@@ -208,7 +208,7 @@ impl Client {
         }
     }
 
-    /// One stream, read for a while. Answers how far it came; none if that is compacted.
+    /// Reads one watch stream for a while. Returns the revision that it reached, or `None` if it was compacted.
     async fn stream(&mut self, to: MemberId, range: KeyRange, after: Revision) -> Option<Revision> {
         let who = format!("{} (member {to})", self.fresh("watch"));
         let request = WatchRequest {
@@ -223,7 +223,7 @@ impl Client {
             min_revision: None,
         };
         let lasts = Duration::from_millis(self.rng.between(300, 4_000));
-        // A slow reader falls out of the ring, and perhaps behind a compaction.
+        // A slow reader falls out of the ring buffer, and perhaps behind a compaction.
         let pause = Duration::from_millis(if self.rng.percent(50) { self.rng.between(50, 1_200) } else { 0 });
         let (context, ledger) = (self.context(), self.ledger.clone());
         let at = {
@@ -259,7 +259,7 @@ impl Client {
         }
     }
 
-    /// Holds leases, renews each for a while, and lets it run out.
+    /// Grants leases, renews each for a while, and lets it expire.
     pub(crate) async fn lease(mut self) {
         while !self.is_over() {
             self.hold_lease().await;
@@ -302,7 +302,7 @@ impl Client {
         Some(())
     }
 
-    /// Takes locks, writes under their fences, and gives them up or lets them go.
+    /// Acquires locks, writes with their fencing tokens, and releases them or lets them expire.
     pub(crate) async fn lock(mut self) {
         while !self.is_over() {
             self.hold_lock().await;
@@ -313,7 +313,7 @@ impl Client {
     async fn hold_lock(&mut self) -> Option<()> {
         let name = format!("lock-{}", self.rng.below(2));
         let of = ClaimName::new(ClaimKind::Lock, name.clone());
-        // Mostly where it would be noticed that a claim is granted by who does not know.
+        // Prefer a lagging member, where a grant based on stale state would show.
         let slowed = self.net.slowed().filter(|_| self.rng.percent(70));
         let to = slowed.or_else(|| self.anyone())?;
         let wait = Duration::from_millis(self.rng.between(100, 4_000));
@@ -365,7 +365,7 @@ impl Client {
     }
 }
 
-/// Records what a stream said. False if it has ended.
+/// Records one step of a watch stream. Returns false if the stream has ended.
 fn note(ledger: &Ledger, at: usize, step: WatchStep) -> bool {
     let more: Vec<Said> = match step {
         WatchStep::Changes(changes) => {

@@ -1,8 +1,8 @@
-//! One run: the machines, the network, the clients, and the time they share.
+//! One run: the machines, the network, the clients, and their shared time.
 //!
-//! All of it happens on one thread, a tick at a time: parcels arrive, faults act, then each process runs
-//! up to the new time, in an order drawn anew. After the faults comes the healing: everything is mended,
-//! and the cluster must answer, settle and agree within bounds.
+//! Everything runs on one thread, one tick at a time: parcels arrive, faults are injected, then each process runs up to
+//! the new time, in random order. A healing phase follows the faults: everything is repaired, and the cluster must
+//! respond and converge in bounded time.
 
 use super::client::{Client, one, put};
 use super::host::{Host, Process, Setting, Trace, runtime};
@@ -26,7 +26,7 @@ use tenure::storage::simdisk::Survivors;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
-/// Between looks at the members' logs.
+/// The interval between checks of the members' logs.
 const LOOK_US: u64 = 200_000;
 /// How long a healed cluster may take to answer through every member, and then to agree.
 const ANSWERS_US: u64 = 15_000_000;
@@ -46,7 +46,7 @@ pub(crate) struct World {
     looked_us: u64,
 }
 
-/// What a run was.
+/// The results and statistics of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     pub(crate) seed: u64,
@@ -131,12 +131,12 @@ impl World {
         self.hosts.values().filter(|host| host.is_up()).map(|host| host.id).collect()
     }
 
-    /// All that have not been taken out.
+    /// Returns the members that have not been removed.
     pub(crate) fn known(&self) -> Vec<MemberId> {
         self.hosts.values().filter(|host| !host.retired).map(|host| host.id).collect()
     }
 
-    /// Who leads in the newest term that anyone leads in.
+    /// Returns the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<MemberId> {
         let processes = self.hosts.values().filter_map(|host| Some((host.id, host.process.as_ref()?)));
         let leading =
@@ -164,7 +164,7 @@ impl World {
         }
     }
 
-    /// No promise rests on wall clocks: those of all members may be wrong, each in its own way.
+    /// Shifts a member's wall clock. No guarantee depends on wall clocks, so each member's may be wrong in its own way.
     pub(crate) fn step_wall(&mut self, id: MemberId, offset_ms: i64) {
         if let Some(host) = self.hosts.get_mut(&id) {
             host.step_wall(offset_ms);
@@ -233,7 +233,7 @@ impl World {
         });
     }
 
-    /// One tick of everybody.
+    /// Advances the network, the members and the clients by one tick.
     fn tick(&mut self) {
         let tick_us = self.setting.swarm.tick_us;
         let now_us = self.now_us() + tick_us;
@@ -276,14 +276,14 @@ impl World {
         }
     }
 
-    /// What can be seen of each member from outside.
+    /// Checks each running member's log, revision and state against the invariants.
     fn look(&mut self) {
         let mut book = self.setting.ledger.book();
         let mut found = Vec::new();
         for host in self.hosts.values() {
             let Some(process) = &host.process else { continue };
             found.extend(book.log_matching.look(host.id, &process.wal));
-            // Not before what it had applied earlier is applied again.
+            // Skip members that are still replaying their log after a restart.
             if process.recovered() {
                 let view = process.consensus.reader().view();
                 found.extend(book.member_revisions.shows(host.id, view.revision()));
@@ -320,7 +320,7 @@ impl World {
         each.collect::<Vec<_>>().join("; ")
     }
 
-    /// The members, as their leader knows them.
+    /// Returns the members according to the leader.
     fn members(&self) -> Vec<MemberId> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id)?.process.as_ref());
         leader.map(|process| process.consensus.roster().list().into_keys().collect()).unwrap_or_default()
@@ -358,7 +358,7 @@ impl World {
         self.run_until("every member answers", ANSWERS_US, |world| {
             let answered = answered.lock();
             let members = world.members();
-            // Who is added meanwhile is not asked.
+            // Members that were added in the meantime got no request.
             !members.is_empty() && members.iter().filter(|id| asked.contains(id)).all(|id| answered.contains(id))
         });
         self.ending.store(true, Ordering::Relaxed);
@@ -372,7 +372,7 @@ impl World {
         });
     }
 
-    /// Whether the members have the same in each, and no lease any more.
+    /// Returns whether all members have the same state in each namespace, and no leases are left.
     fn agree_on_namespaces(&self) -> bool {
         let has = |id: &MemberId| {
             let readers = self.hosts.get(id)?.process.as_ref()?.consensus.readers().clone();

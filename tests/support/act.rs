@@ -1,17 +1,17 @@
-//! One operation as a REST request, and what its answer says. Anything that breaks the contract
-//! fails the run right here.
+//! Sends an operation as a REST request, and interprets the response. A response that breaks the API contract panics
+//! immediately.
 
 use super::http::{Client, Lost, Response};
 use super::op::{Action, Answer, Key, Version};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// How an operation is asked for.
+/// Request options for an operation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Manner {
-    /// The server's own deadline, as `2s`; without one, its default.
+    /// The server-side timeout, such as `2s`. `None` uses the server's default.
     pub(crate) timeout: Option<String>,
-    /// Makes a repetition safe.
+    /// Makes retries safe.
     pub(crate) idempotency_key: Option<String>,
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn perform(client: &mut Client, action: &Action, manner: &Manner) -> 
     }
 }
 
-/// The answer itself, for those who want to see its headers too.
+/// Sends the request and returns the raw response, for callers that need its headers too.
 pub(crate) fn answer(client: &mut Client, action: &Action, manner: &Manner) -> Result<Response, Lost> {
     let mut query: Vec<String> = manner.timeout.iter().map(|timeout| format!("timeout={timeout}")).collect();
     let mut headers = Vec::new();
@@ -76,7 +76,7 @@ fn txn(key: &Key, expected: Option<&Version>, puts: &BTreeMap<Key, String>) -> V
     json!({"if": [condition], "then": then})
 }
 
-/// What the answer says.
+/// Converts an HTTP response into the operation's outcome.
 pub(crate) fn interpret(action: &Action, response: &Response) -> Answer {
     let number = |body: &Value, name: &str| {
         body[name].as_i64().unwrap_or_else(|| panic!("no {name} in {body}, the answer to {action:?}"))

@@ -1,39 +1,39 @@
-//! The checker by revision order: takes the store's own account of what each revision changed and
-//! holds every operation of one fault window against it. Linear in time.
+//! The revision-order checker. It checks every operation of one fault window against the store's own log of what each
+//! revision changed. It runs in linear time.
 //!
-//! The rules: an acknowledged write is at its revision, with its value and nothing else; an unknown
-//! one is there at most once; a refused one never; nothing is there that nobody wrote; an operation
-//! that began after another ended does not see an older store; every answer equals the state at the
-//! revision it names.
+//! The rules: an acknowledged write is at its revision, with exactly its changes. A write with an unknown outcome
+//! appears at most once, and a rejected write never. Every change comes from some operation. An operation that started
+//! after another finished does not see an older revision. Every response matches the state at the revision that it
+//! names.
 
 use super::op::{Action, Answer, Key, Log, Op, State, Version};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// A revision is missing from the store's account.
+    /// A revision is missing from the store's log.
     Gap,
     /// An acknowledged write is not at its revision.
     LostWrite,
     /// A revision holds more or other changes than its write made.
     WrongChanges,
-    /// Applied more than once.
+    /// A write was applied more than once.
     Duplicate,
-    /// Applied, though the client was told it was not.
+    /// A write was applied although the client was told that it was not.
     AppliedNo,
-    /// Written by nobody.
+    /// A change matches no operation.
     Phantom,
     /// A later operation got an older revision.
     RealTime,
     /// An answer names a revision that the store never reached.
     FutureRevision,
-    /// A read is not the state at its revision.
+    /// A read does not match the state at its revision.
     WrongRead,
-    /// A condition was decided wrongly.
+    /// A condition was evaluated incorrectly.
     WrongCondition,
-    /// A counter's sum is not the one of its history.
+    /// A counter's value does not match its history.
     WrongSum,
-    /// A delete counted wrongly.
+    /// A delete reported the wrong count.
     WrongDelete,
 }
 
@@ -49,8 +49,8 @@ fn violation(kind: Kind, detail: String) -> Verdict {
     Err(Violation { kind, detail })
 }
 
-/// Checks the operations of one window. `base` is the store when it began, `log` all it did since.
-/// Every operation must have begun after the window and be over (the store has been restarted since).
+/// Checks the operations of one window. `base` is the state at its start, and `log` holds all changes since. Every
+/// operation must have started within the window and be finished (the store has been restarted since).
 pub(crate) fn check(base: &State, ops: &[Op], log: &Log) -> Verdict {
     let view = View::new(base, log);
     view.contiguous()?;
@@ -65,7 +65,7 @@ struct View<'a> {
     base: &'a State,
     log: &'a Log,
     last: i64,
-    /// Per key: its versions in the window, in order.
+    /// Each key's versions in the window, in order.
     versions: BTreeMap<&'a Key, Vec<(i64, Option<&'a String>)>>,
 }
 
@@ -188,7 +188,7 @@ impl<'a> View<'a> {
         self.changed(op, revision, &BTreeMap::from([(key.clone(), None)]))
     }
 
-    /// Every change has exactly one operation that can have made it.
+    /// Checks that every change can be attributed to exactly one operation.
     fn attribution(&self, ops: &[Op]) -> Verdict {
         let mut open = Open::new(ops);
         let acknowledged: BTreeSet<i64> =
@@ -213,7 +213,7 @@ fn is_change(answer: &Answer) -> bool {
     }
 }
 
-/// Operations that may still explain a revision nobody was told of.
+/// Operations that may still explain a revision that no client saw acknowledged.
 struct Open<'a> {
     writers: BTreeMap<&'a String, &'a Op>,
     used: BTreeSet<*const Op>,
@@ -240,7 +240,7 @@ impl<'a> Open<'a> {
         open
     }
 
-    /// A value that an acknowledged write put at its own revision may not come back at another.
+    /// Checks that a value from an acknowledged write appears only at that write's revision.
     fn acknowledged_again(&mut self, revision: i64, changes: &BTreeMap<Key, Option<String>>) -> Verdict {
         for value in changes.values().flatten() {
             if let Some(op) = self.writers.get(value)

@@ -1,4 +1,4 @@
-//! etcd's services over gRPC, as its clients call them.
+//! Test clients for etcd's gRPC services.
 
 use std::time::Duration;
 use tenure_cli::client::etcd::pb;
@@ -24,7 +24,7 @@ impl Etcd {
         Self(channel(address).await)
     }
 
-    /// The same member by another host name.
+    /// Connects to the member at `address`, but sends `host` as the host name.
     pub(crate) async fn named(address: &str, host: &str) -> Self {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
         let endpoint = endpoint.origin(format!("http://{host}").parse().unwrap());
@@ -64,7 +64,7 @@ impl Etcd {
         self.lease().lease_grant(etcd::LeaseGrantRequest { ttl, id: 0 }).await.unwrap().into_inner().id
     }
 
-    /// A stream of watches, with the metadata that Kubernetes sends.
+    /// Opens a watch stream with the metadata that Kubernetes sends.
     pub(crate) async fn watch(&self) -> Watch {
         let (questions, mut asked) = mpsc::channel(64);
         let stream = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
@@ -94,18 +94,18 @@ impl Watch {
         self.ask(etcd::watch_request::RequestUnion::ProgressRequest(etcd::WatchProgressRequest {})).await;
     }
 
-    /// The next message, or how the stream ended.
+    /// Returns the next message, or the status that ended the stream.
     pub(crate) async fn next(&mut self) -> Result<etcd::WatchResponse, Status> {
         let answer = tokio::time::timeout(WAIT, self.answers.message()).await.expect("something is said");
         answer.map(|answer| answer.expect("the stream goes on"))
     }
 
-    /// Whether nothing is said for so long.
+    /// Returns whether no message arrives within this time.
     pub(crate) async fn is_silent(&mut self, within: Duration) -> bool {
         tokio::time::timeout(within, self.answers.message()).await.is_err()
     }
 
-    /// Nothing more is asked; what was asked for goes on.
+    /// Closes the request side. Existing watches keep running.
     pub(crate) fn half_close(self) -> Streaming<etcd::WatchResponse> {
         self.answers
     }
@@ -115,7 +115,7 @@ pub(crate) fn bytes(text: &str) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(text.as_bytes())
 }
 
-/// The keys that begin with this.
+/// Returns the key and range end for a prefix.
 pub(crate) fn prefix(text: &str) -> (bytes::Bytes, bytes::Bytes) {
     let mut end = text.as_bytes().to_vec();
     *end.last_mut().expect("a prefix") += 1;
@@ -136,7 +136,7 @@ pub(crate) fn revision(header: &Option<etcd::ResponseHeader>) -> i64 {
     header.as_ref().expect("a header").revision
 }
 
-/// Code and text, by which clients tell errors apart.
+/// Returns the code and message of an expected error. Clients distinguish errors by these two.
 pub(crate) fn said<T: std::fmt::Debug>(answer: Result<T, Status>) -> (Code, String) {
     let status = answer.expect_err("a refusal");
     (status.code(), status.message().to_owned())
@@ -162,7 +162,7 @@ pub(crate) fn delete_op(key: &str) -> etcd::RequestOp {
     }))
 }
 
-/// As an apiserver writes: only if the key has this revision.
+/// Builds a transaction like the Kubernetes apiserver's: `then` runs only if the key has this mod revision.
 pub(crate) fn guarded(
     key: &str,
     revision: i64,

@@ -25,7 +25,7 @@ pub(crate) struct Response {
 pub(crate) enum Lost {
     /// No connection: the request was never sent.
     NotSent(io::Error),
-    /// No whole answer came back: anything may have happened.
+    /// No complete response arrived, so the outcome is unknown.
     Unknown(io::Error),
 }
 
@@ -40,7 +40,7 @@ impl Response {
         })
     }
 
-    /// `Tenure-Revision`, which every answer about keys carries.
+    /// Returns the `Tenure-Revision` header, which every response about keys carries.
     pub(crate) fn revision(&self) -> i64 {
         let header = self.header("tenure-revision").and_then(|text| text.parse().ok());
         header.unwrap_or_else(|| panic!("no Tenure-Revision on a {}: {:?}", self.status, self.headers))

@@ -1,12 +1,12 @@
-//! Linearizability of one key by Wing and Gong's search with Lowe's memory of visited states. It
-//! trusts nothing the store says of revisions: only values, and the order of calls and returns.
+//! Checks each key's linearizability with Wing and Gong's search and Lowe's cache of visited states. It ignores the
+//! store's revisions, and uses only values and the order of calls and returns.
 //!
-//! Keep a key to some 250 operations: the search is exponential in what overlaps.
+//! Keep each key to about 250 operations: the search is exponential in the number of overlapping operations.
 
 use super::op::{Action, Answer, Key, Op};
 use std::collections::{BTreeMap, HashSet};
 
-/// More steps than this is no verdict, which fails a run.
+/// The search gives up after this many steps, which fails the run.
 const STEPS_MAX: usize = 2_000_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,12 +17,12 @@ pub(crate) enum Verdict {
     TooHard,
 }
 
-/// What an operation does to one key, and what was seen of it.
+/// One operation's effect on one key, and its observed result.
 #[derive(Debug, Clone)]
 struct Step {
     call: u64,
     returned: u64,
-    /// It may also never have happened.
+    /// Whether the operation may never have happened.
     optional: bool,
     effect: Effect,
 }
@@ -30,7 +30,7 @@ struct Step {
 #[derive(Debug, Clone)]
 enum Effect {
     Write(String),
-    /// With the outcome, if it is known.
+    /// A compare-and-swap. `done` is its outcome, if known.
     Swap {
         expected: Option<String>,
         value: Option<String>,
@@ -49,7 +49,7 @@ enum Effect {
 type Value = Option<String>;
 
 impl Effect {
-    /// The state after it, if it can have happened in `state` as seen.
+    /// Returns the state after this effect, or `None` if its observed result is impossible in `state`.
     fn apply(&self, state: &Value) -> Option<Value> {
         match self {
             Self::Write(value) => Some(Some(value.clone())),
@@ -70,7 +70,7 @@ impl Effect {
     }
 }
 
-/// Checks every key by itself. Transactions count on each key they touch.
+/// Checks each key separately, and returns the number of keys. A transaction counts on every key that it touches.
 pub(crate) fn check(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
     let mut keys: BTreeMap<&Key, Vec<Step>> = BTreeMap::new();
     for op in ops {
@@ -140,16 +140,16 @@ struct Order<'a> {
     steps: Vec<&'a Step>,
     taken: Vec<bool>,
     state: Value,
-    /// Steps that must be in it and are.
+    /// How many non-optional steps are in the order.
     finished: usize,
     /// Everything before this step is in the order.
     first: usize,
-    /// The latest call among the steps taken: what had ended before it is too late.
+    /// The latest call among the steps taken. An optional step that ended before it can no longer be added.
     latest_call: u64,
     seen: HashSet<(Vec<u64>, Value)>,
 }
 
-/// What to go back to.
+/// A backtracking point.
 struct Choice {
     at: usize,
     state: Value,
@@ -189,7 +189,7 @@ impl<'a> Order<'a> {
 
     /// Appends the first step from `from` on that may come next and leads to a state not seen yet.
     fn take(&mut self, from: usize) -> Option<Choice> {
-        // Nothing may go before a step that had returned before it was called.
+        // A step cannot come before another step that had returned before it was called.
         let horizon = self.horizon();
         for at in from.max(self.first)..self.steps.len() {
             let step = self.steps[at];
@@ -223,7 +223,7 @@ impl<'a> Order<'a> {
         (self.state, self.first, self.latest_call) = (choice.state, choice.first, choice.latest_call);
     }
 
-    /// The earliest return among the steps that are still to come.
+    /// Returns the earliest return time among the required steps that are not in the order yet.
     fn horizon(&self) -> u64 {
         let mut horizon = u64::MAX;
         for at in self.first..self.steps.len() {

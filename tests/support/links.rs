@@ -1,7 +1,7 @@
-//! The wires between members, each of which can be cut: one door before every member's peer port.
+//! Links between members that can be cut, using one proxy in front of each member's peer port.
 //!
-//! A cut link takes bytes no further and keeps its connections open, as a network that drops everything: what
-//! was on its way arrives when the link heals. Who connects is found by the socket's owner in `/proc`.
+//! A cut link stops forwarding but keeps its connections open, like a network that drops all packets. Bytes in flight
+//! arrive when the link heals. The caller is identified by the socket's owner in `/proc`.
 
 use super::sockets;
 use std::collections::BTreeSet;
@@ -12,14 +12,14 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
 const LOOK: Duration = Duration::from_millis(10);
-/// A connection may be older than the entry of its process in our list.
+/// How often to look up a connection's owner. A process may connect before its id is in our list.
 const LOOKS_FOR_OWNER: usize = 200;
 
 #[derive(Debug, Default)]
 struct Shared {
     /// Process ids by member.
     pids: Arc<Mutex<Vec<Option<u32>>>>,
-    /// From whom nothing reaches whom.
+    /// The cut links, as sender and receiver.
     cut: Mutex<BTreeSet<(usize, usize)>>,
 }
 
@@ -27,7 +27,7 @@ struct Shared {
 pub(crate) struct Links(Arc<Shared>);
 
 impl Links {
-    /// Opens a door to a member; its port.
+    /// Starts a proxy for a member's peer port, and returns the proxy's port.
     pub(crate) fn door(&self, to: usize, peer_port: u16) -> u16 {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
@@ -53,7 +53,7 @@ impl Links {
         port
     }
 
-    /// Of each member that runs or ran last.
+    /// Returns each member's current or most recent process id.
     pub(crate) fn pids(&self) -> Arc<Mutex<Vec<Option<u32>>>> {
         Arc::clone(&self.0.pids)
     }
@@ -66,12 +66,12 @@ impl Links {
         pids[member] = pid;
     }
 
-    /// Nothing goes from the one to the other any more.
+    /// Cuts the link in one direction.
     pub(crate) fn cut(&self, from: usize, to: usize) {
         self.0.cut.lock().unwrap().insert((from, to));
     }
 
-    /// Alone: nothing in, nothing out.
+    /// Cuts all links to and from a member.
     pub(crate) fn isolate(&self, member: usize, members: usize) {
         for other in (0..members).filter(|other| *other != member) {
             self.cut(member, other);

@@ -1,4 +1,4 @@
-//! Several real processes as one cluster.
+//! Runs several real processes as one cluster.
 
 use super::links::Links;
 use super::ports::free_port;
@@ -17,10 +17,10 @@ const LONG: Duration = Duration::from_secs(60);
 /// Lines of each member's log in a failure's report.
 const LOG_LINES: usize = 25;
 
-/// Begins what is said of a write that was not answered at all.
+/// The message prefix for a write that got no response at all.
 pub(crate) const NO_ANSWER: &str = "no answer";
 
-/// What a client knows of its write.
+/// The outcome of a write, as far as the client knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
@@ -79,7 +79,7 @@ impl Client {
         request.header("content-type", "application/octet-stream").body(body).send().await.unwrap()
     }
 
-    /// A linearizable read; `None` also if there is no answer.
+    /// Does a linearizable read. Returns `None` if the key is missing or the request fails.
     pub(crate) async fn get(&self, key: &str) -> Option<String> {
         let answer = self.try_answer("GET", &format!("/v1/kv/{key}"), "").await.ok()?;
         match answer.status() {
@@ -104,7 +104,7 @@ struct Process {
     set: Vec<String>,
 }
 
-/// Members `n1`, `n2`… by their position; ended when dropped.
+/// Members named `n1`, `n2`… by position. They are killed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     root: TempDir,
@@ -130,7 +130,8 @@ impl Cluster {
         }
     }
 
-    /// So many members by `--initial-cluster`, ready; one founds its cluster alone.
+    /// Starts `count` members with `--initial-cluster`, and waits until they are ready. A single member founds a
+    /// cluster alone.
     pub(crate) async fn start(count: usize, settings: &[&str]) -> Self {
         let mut cluster = Self::empty(settings);
         for _ in 0..count {
@@ -146,7 +147,7 @@ impl Cluster {
         cluster
     }
 
-    /// So many members that reach each other only through links that can be cut.
+    /// Starts `count` members that reach each other only through links that can be cut.
     pub(crate) async fn linked(count: usize, settings: &[&str]) -> Self {
         let mut cluster = Self::empty(settings);
         for _ in 0..count {
@@ -174,7 +175,7 @@ impl Cluster {
         format!("127.0.0.1:{}", self.members[member].client_port)
     }
 
-    /// So many members that find each other through the first.
+    /// Starts `count` members with `--bootstrap-expect`. They find each other through the first.
     pub(crate) async fn expecting(count: usize) -> Self {
         let mut cluster = Self::empty(&[]);
         for _ in 0..count {
@@ -190,7 +191,7 @@ impl Cluster {
         cluster
     }
 
-    /// The place of one more process, which is not started.
+    /// Allocates a directory and ports for one more member, without starting it.
     pub(crate) fn prepare(&mut self) -> usize {
         let dir = self.root.path().join(format!("n{}", self.members.len() + 1));
         std::fs::create_dir(&dir).unwrap();
@@ -199,7 +200,7 @@ impl Cluster {
         self.members.len() - 1
     }
 
-    /// One more member, by `--join`; it is a learner then, and answers.
+    /// Starts one more member with `--join`, and waits until it is ready as a learner.
     pub(crate) async fn join(&mut self) -> usize {
         let seed = self.running().map(|member| self.peer_url(member)).collect::<Vec<_>>().join(",");
         let member = self.prepare();
@@ -217,7 +218,7 @@ impl Cluster {
         member
     }
 
-    /// Restarts the first member as one that is to join another cluster; whether it was taken in.
+    /// Restarts the first member with `--join` for another cluster. Returns `Ok` if its cluster id changed.
     pub(crate) async fn join_url(&mut self, url: &str) -> Result<(), String> {
         let before = self.status(0).await["cluster_id"].clone();
         self.terminate(0).await;
@@ -254,7 +255,7 @@ impl Cluster {
         member.child = Some(child);
     }
 
-    /// Starts a member by a command line, on a host whose settings file has its name, ports, data directory and `more`.
+    /// Starts a member with a shell command line. Its settings file holds its name, ports, data directory and `more`.
     pub(crate) fn launch_typed(&mut self, at: usize, line: &str, more: &str) {
         let member = &mut self.members[at];
         let (client, peer) = (member.client_port, member.peer_port);
@@ -287,22 +288,22 @@ impl Cluster {
         Client { http: self.http.clone(), url }
     }
 
-    /// From now on members are asked by this client, over TLS.
+    /// Uses this HTTP client, over TLS, for all later requests.
     pub(crate) fn speak_tls(&mut self, http: reqwest::Client) {
         (self.http, self.scheme) = (http, "https");
     }
 
-    /// From now on members are asked by this client.
+    /// Uses this HTTP client for all later requests.
     pub(crate) fn speak_as(&mut self, http: reqwest::Client) {
         self.http = http;
     }
 
-    /// Further arguments of every member, from its next start on, instead of those that were set before.
+    /// Replaces the extra arguments of all members. Takes effect at each member's next start.
     pub(crate) fn set_all(&mut self, settings: &[&str]) {
         self.settings = settings.iter().map(|&text| text.to_owned()).collect();
     }
 
-    /// Further arguments of a member, from its next start on, instead of those that were set before.
+    /// Replaces the extra arguments of one member. Takes effect at its next start.
     pub(crate) fn set(&mut self, member: usize, settings: &[String]) {
         self.members[member].set = settings.to_vec();
     }
@@ -315,7 +316,7 @@ impl Cluster {
         self.client(member).answer("GET", "/v1/status", "").await.json().await.unwrap()
     }
 
-    /// The member that leads, as it says itself, once all that run agree.
+    /// Waits until all running members agree on a leader, and returns it.
     pub(crate) async fn leader(&self) -> usize {
         let mut leader = None;
         eventually("one leader is known to all", LONG, async || {
@@ -331,7 +332,7 @@ impl Cluster {
         leader.unwrap().trim_start_matches('n').parse::<usize>().unwrap() - 1
     }
 
-    /// Waits until these members have applied the same and have the same hash.
+    /// Waits until these members have the same applied index, and asserts that their hashes match.
     pub(crate) async fn one_hash(&self, members: &[usize]) {
         let mut hashes = Vec::new();
         eventually("one hash", LONG, async || {
@@ -360,7 +361,7 @@ impl Cluster {
         self.signal(member, rustix::process::Signal::CONT);
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(&mut self, member: usize) {
         if let Some(mut child) = self.members[member].child.take() {
             child.kill().expect("the child is there");
@@ -368,13 +369,13 @@ impl Cluster {
         }
     }
 
-    /// SIGTERM, and the end of the process.
+    /// Sends SIGTERM and waits for the process to exit.
     pub(crate) async fn terminate(&mut self, member: usize) {
         self.signal(member, rustix::process::Signal::TERM);
         let _code = self.ended(member).await;
     }
 
-    /// Waits until a member has ended by itself; its exit code, if it has one.
+    /// Waits until a member exits by itself, and returns its exit code if it has one.
     pub(crate) async fn ended(&mut self, member: usize) -> Option<i32> {
         let child = self.members[member].child.as_mut().expect("it runs");
         let mut status = None;
@@ -387,13 +388,13 @@ impl Cluster {
         status.and_then(|status| status.code())
     }
 
-    /// Waits until a member has ended by itself; its log.
+    /// Waits until a member exits by itself, and returns its log.
     pub(crate) async fn ended_with(&mut self, member: usize) -> String {
         let _code = self.ended(member).await;
         self.log(member)
     }
 
-    /// Has a member that does not run come back at other addresses.
+    /// Gives a stopped member new ports and URLs for its next start.
     pub(crate) fn readdress(&mut self, member: usize) {
         let member = &mut self.members[member];
         (member.client_port, member.peer_port) = (free_port(), free_port());
@@ -419,7 +420,7 @@ impl Cluster {
         log_of(&self.members[member].dir)
     }
 
-    /// Writes bytes to a peer port and reads what comes until it is closed.
+    /// Writes bytes to a peer port, and reads until the connection closes.
     pub(crate) async fn send_raw(&self, member: usize, bytes: &[u8]) {
         let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", self.members[member].peer_port)).await.unwrap();
         stream.write_all(bytes).await.unwrap();
@@ -428,7 +429,7 @@ impl Cluster {
         assert!(closed.is_ok(), "the connection stays open");
     }
 
-    /// Ends all that run, in good order.
+    /// Stops all running members gracefully.
     pub(crate) async fn stop(&mut self) {
         let running: Vec<usize> = self.running().collect();
         for member in running {

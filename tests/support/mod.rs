@@ -1,4 +1,4 @@
-//! Starts the real binary on a free port and ends it again: the only harness of the tests in `it`.
+//! Starts the real binary on a free port and stops it again. This is the only harness for the tests in `it`.
 
 pub(crate) mod grpc;
 pub(crate) mod links;
@@ -19,9 +19,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// From the start of the process to its first ready answer.
+/// Timeout from the start of the process until it is ready.
 const START: Duration = Duration::from_secs(30);
-/// From SIGTERM to the end of the process; the server allows itself 15 s.
+/// Timeout from SIGTERM until the process exits. The server allows itself 15 s.
 const STOP: Duration = Duration::from_secs(20);
 /// Lines of the server's log that are kept for a failure's report.
 const LOG_LINES: usize = 60;
@@ -31,7 +31,7 @@ pub(crate) fn binary() -> PathBuf {
     std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
 
-/// One server, ended when dropped. Its data goes with the last `Data` handle.
+/// One server, killed when dropped. Its data is deleted with the last `Data` handle.
 #[derive(Debug)]
 pub(crate) struct Node {
     child: Child,
@@ -40,7 +40,7 @@ pub(crate) struct Node {
     data: Data,
 }
 
-/// For tests that block.
+/// Starts a server with fresh data, for synchronous tests.
 pub(crate) fn server() -> Node {
     Node::launch(&Data::fresh(), &[])
 }
@@ -54,16 +54,17 @@ impl Data {
         Self(Arc::new(TempDir::new().expect("a temporary directory")))
     }
 
-    /// Where a server on it has its data.
+    /// Returns the path of the data directory.
     pub(crate) fn path(&self) -> PathBuf {
         self.0.path().join("data")
     }
 }
 
-/// Clients of reqwest's that say nothing of TLS ask for the process's provider, even if they never need it.
+/// Installs the default TLS provider. A reqwest client without its own TLS settings needs one, even if it never uses
+/// TLS.
 #[expect(deprecated, reason = "as in the product")]
 pub(crate) fn provide_tls() {
-    // Once is enough.
+    // This fails if a provider is installed already, which is fine.
     rustls::crypto::ring::default_provider().install_default().ok();
 }
 
@@ -72,13 +73,13 @@ impl Node {
         Self::start_with(&Data::fresh(), &[]).await
     }
 
-    /// On this data, with further arguments of `tenure serve`.
+    /// Starts a server on `data`, with extra arguments for `tenure serve`.
     pub(crate) async fn start_with(data: &Data, arguments: &[&str]) -> Self {
         let (data, arguments) = (data.clone(), arguments.iter().map(|&text| text.to_owned()).collect::<Vec<_>>());
         tokio::task::spawn_blocking(move || Self::launch(&data, &arguments)).await.expect("the node starts")
     }
 
-    /// As `start_with`, where only TLS is spoken: that it says its address must do.
+    /// Like `start_with`, for a TLS-only server. It waits only for the banner, not for `/readyz`.
     pub(crate) async fn start_secured(data: &Data, arguments: &[&str]) -> Self {
         let (data, arguments) = (data.clone(), arguments.iter().map(|&text| text.to_owned()).collect::<Vec<_>>());
         let launched =
@@ -86,7 +87,8 @@ impl Node {
         launched.await.expect("the node starts")
     }
 
-    /// By a shell that ends with `setup`, which is to execute what follows it: with other limits, as somebody else.
+    /// Starts the server through a shell. `setup` must execute the command appended to it, for example with other
+    /// limits or as another user.
     pub(crate) async fn start_in_shell(data: &Data, setup: &str) -> Self {
         let (data, mut shell) = (data.clone(), Command::new("sh"));
         shell.args(["-c", &format!("{setup} \"$0\" \"$@\""), env!("CARGO_BIN_EXE_tenure")]);
@@ -139,14 +141,14 @@ impl Node {
         &self.address
     }
 
-    /// The same data under a new process, after whatever became of the old one.
+    /// Starts a new process on the same data. Kills the old one if it still runs.
     pub(crate) async fn restart(self) -> Self {
         let data = self.data.clone();
         drop(self);
         Self::start_with(&data, &[]).await
     }
 
-    /// SIGTERM, and how the process ended.
+    /// Sends SIGTERM, waits, and returns the exit status.
     pub(crate) async fn stop(&mut self) -> ExitStatus {
         self.signal_terminate();
         let mut ended = None;
@@ -166,7 +168,7 @@ impl Node {
         self.signal(rustix::process::Signal::HUP);
     }
 
-    /// SIGSTOP: it stands still until `resume`.
+    /// Pauses the process with SIGSTOP until `resume`.
     pub(crate) fn pause(&self) {
         self.signal(rustix::process::Signal::STOP);
         stands_still(self.child.id());
@@ -185,12 +187,12 @@ impl Node {
         rustix::process::kill_process(id, signal).expect("the child is there");
     }
 
-    /// The last lines of what the server has said.
+    /// Returns the last lines of the server's log.
     pub(crate) fn log(&self) -> Vec<String> {
         self.log.lock().unwrap().clone()
     }
 
-    /// SIGKILL, as a crash.
+    /// Simulates a crash with SIGKILL.
     pub(crate) fn kill(&mut self) {
         self.child.kill().expect("the child is there");
         self.child.wait().expect("the child can be waited for");
@@ -209,7 +211,8 @@ impl Drop for Node {
     }
 }
 
-/// Reads the log to its end, so that the server never waits for us; gives the address of the banner.
+/// Drains the server's log, so that the server never blocks on the pipe. The channel receives the address from the
+/// banner.
 fn follow(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<String> {
     let lines = BufReader::new(child.stderr.take().expect("a pipe"));
     let (found, banner) = mpsc::channel();
@@ -217,7 +220,7 @@ fn follow(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<Str
         for line in lines.lines().map_while(Result::ok) {
             if let Some((_, rest)) = line.split_once("://127.0.0.1:") {
                 let port: String = rest.chars().take_while(char::is_ascii_digit).collect();
-                // Only the first is waited for.
+                // Only the first address is received, so later sends may fail.
                 drop(found.send(format!("127.0.0.1:{port}")));
             }
             let mut log = log.lock().unwrap();
@@ -230,7 +233,7 @@ fn follow(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<Str
     banner
 }
 
-/// Waits until a process that was sent SIGSTOP has no thread left that runs: on a busy machine that takes its time.
+/// Waits until every thread of a process has stopped after SIGSTOP. That can take a while on a busy machine.
 fn stands_still(process: u32) {
     let began = Instant::now();
     let is_stopped = |task: std::fs::DirEntry| {
@@ -243,7 +246,7 @@ fn stands_still(process: u32) {
     }
 }
 
-/// Asks until the answer is yes.
+/// Polls until `ask` returns true. Panics after `within`.
 pub(crate) async fn eventually(what: &str, within: Duration, mut ask: impl AsyncFnMut() -> bool) {
     let asking = async {
         while !ask().await {
@@ -253,7 +256,7 @@ pub(crate) async fn eventually(what: &str, within: Duration, mut ask: impl Async
     assert!(tokio::time::timeout(within, asking).await.is_ok(), "not within {} s: {what}", within.as_secs());
 }
 
-/// What a process holds in memory; `None` if it is gone.
+/// Returns a process's resident memory, or `None` if it has exited.
 pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

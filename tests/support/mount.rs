@@ -1,5 +1,5 @@
-//! A small ext4 of its own on a loop device, whose power can be cut. Cleaned up when dropped, also
-//! by a failing test.
+//! A small ext4 file system on a loop device, whose power can be cut. It is cleaned up when dropped, even if the test
+//! fails.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,8 +13,8 @@ pub(crate) struct Mount {
     scratch: TempDir,
 }
 
-/// ext4's shutdown ioctl with flag 2: stop at once, without flushing the journal. Python, because
-/// this crate forbids the unsafe code that an ioctl takes.
+/// ext4's shutdown ioctl with flag 2: stop at once, without flushing the journal. It is in Python because this crate
+/// forbids the unsafe code that an ioctl needs.
 const CUT: &str = "
 import fcntl, os, struct, sys
 fd = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECTORY)
@@ -35,7 +35,7 @@ fn as_text(path: &Path) -> &str {
 }
 
 impl Mount {
-    /// `Err` says why there can be none here.
+    /// Creates and mounts the file system. The error says why that is not possible on this machine.
     pub(crate) fn new(size_bytes: u64) -> Result<Self, String> {
         if !rustix::process::geteuid().is_root() {
             return Err("mounting takes root".to_owned());
@@ -47,7 +47,7 @@ impl Mount {
         file.set_len(size_bytes).map_err(|error| error.to_string())?;
         let point = scratch.path().join("mount");
         std::fs::create_dir(&point).map_err(|error| error.to_string())?;
-        // No blocks reserved for root: the test is root and would never meet a full disk.
+        // Reserve no blocks for root. The test runs as root, and would otherwise never see a full disk.
         run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=0", as_text(&image)])?;
         let mut mount = Self { image, point, mounted: false, scratch };
         mount.mount()?;
@@ -58,7 +58,7 @@ impl Mount {
         &self.point
     }
 
-    /// A place outside the mount that lives as long.
+    /// Returns a directory outside the mount with the same lifetime.
     pub(crate) fn scratch(&self) -> &Path {
         self.scratch.path()
     }
@@ -81,10 +81,10 @@ impl Mount {
         run("python3", &["-c", CUT, as_text(&self.point)]).map(drop)
     }
 
-    /// After a cut, once nobody has files open here: the disk as it comes back with the power.
+    /// Remounts the disk after a power cut. No process may have files open on it.
     ///
-    /// It mounts a copy of the image. A mount namespace that another program created meanwhile keeps the file system
-    /// that was shut down alive, and mounting the same image again would return that one.
+    /// It mounts a copy of the image. A mount namespace that another program created meanwhile keeps the shut-down file
+    /// system alive, and mounting the same image again would return that one.
     pub(crate) fn power_on(&mut self) -> Result<(), String> {
         self.unmount()?;
         let copy = self.image.with_extension("copy");
@@ -101,7 +101,7 @@ impl Mount {
         stat.f_bavail * stat.f_frsize
     }
 
-    /// Takes up space until about `leave` bytes are free.
+    /// Fills the disk with a ballast file until about `leave` bytes are free, and returns the file's path.
     pub(crate) fn fill(&self, mut leave: u64) -> Result<PathBuf, String> {
         const LEAVE_AT_MOST: u64 = 64 << 20;
         let ballast = self.point.join("ballast");
@@ -111,7 +111,7 @@ impl Mount {
             match run("fallocate", &["-l", &take, path]) {
                 Ok(_) => return Ok(ballast),
                 Err(why) => {
-                    // Others take space too; what was taken before it failed must not stay.
+                    // Other writers use space too. Remove the partial allocation, and retry with a larger margin.
                     let _may_be_absent = std::fs::remove_file(&ballast);
                     leave = 2 * leave.max(64 << 10);
                     if leave > LEAVE_AT_MOST {
@@ -125,7 +125,7 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // Lazily, because a process that a failing test left behind may still have files open.
+        // Unmount lazily, because a process that a failing test left behind may still have files open.
         if self.mounted
             && let Err(problem) = run("umount", &["--lazy", as_text(&self.point)])
         {

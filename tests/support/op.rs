@@ -1,7 +1,7 @@
-//! What clients did and what they were told: the journal that both checkers read.
+//! The journal of client operations and their outcomes, which both checkers read.
 //!
-//! Every written value is unique, and so is every counter's increment, so that what is found in the
-//! store names the operation it came from.
+//! Every written value and every counter increment is unique, so each change in the store identifies the operation that
+//! made it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ pub(crate) enum Action {
         key: Key,
         value: String,
     },
-    /// Replaces exactly the version expected; `None` creates.
+    /// Writes only if the key has the expected version. `None` means that the key must not exist.
     Cas {
         key: Key,
         expected: Option<Version>,
@@ -28,7 +28,7 @@ pub(crate) enum Action {
         key: Key,
         by: i64,
     },
-    /// Puts all if `key` is as expected (as in `Cas`), else nothing.
+    /// Writes all of `puts` if `key` has the expected version (as in `Cas`), and otherwise nothing.
     Txn {
         key: Key,
         expected: Option<Version>,
@@ -37,11 +37,11 @@ pub(crate) enum Action {
     Read {
         key: Key,
     },
-    /// All at one revision.
+    /// Reads several keys at one revision.
     ReadMany {
         keys: BTreeSet<Key>,
     },
-    /// Of whatever the member asked has applied.
+    /// Reads whatever the contacted member has applied.
     StaleRead {
         key: Key,
     },
@@ -57,7 +57,7 @@ pub(crate) enum Answer {
     Refused {
         revision: i64,
     },
-    /// How many keys; the revision is the delete's own if any.
+    /// The number of deleted keys. If it is not 0, `revision` is the delete's own.
     Deleted {
         revision: i64,
         count: u64,
@@ -71,21 +71,22 @@ pub(crate) enum Answer {
         revision: i64,
         version: Option<Version>,
     },
-    /// The same of several keys.
+    /// Like `Value`, for several keys.
     Values {
         revision: i64,
         versions: BTreeMap<Key, Option<Version>>,
     },
-    /// Certainly not done (`applied: no`, or never sent).
+    /// Definitely not applied (`applied: no`, or never sent).
     No,
-    /// Perhaps done (`applied: unknown`, or no answer).
+    /// Possibly applied (`applied: unknown`, or no response).
     Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Op {
-    /// Nanoseconds on one clock: before sending, after the answer. Of an unknown operation: the moment
-    /// after which it cannot happen any more, because the member has died since; `u64::MAX`: none.
+    /// `call` is the time before sending and `returned` the time after the response, in nanoseconds on one clock. If
+    /// the outcome is unknown, `returned` is the time after which the operation can no longer happen because the member
+    /// has died, or `u64::MAX` if there is none.
     pub(crate) call: u64,
     pub(crate) returned: u64,
     pub(crate) action: Action,
@@ -93,7 +94,7 @@ pub(crate) struct Op {
 }
 
 impl Action {
-    /// Keys and values this would put, counters apart.
+    /// Returns the keys and values that this action would put, excluding counters.
     pub(crate) fn puts(&self) -> Vec<(&Key, &String)> {
         match self {
             Self::Put { key, value } | Self::Cas { key, value, .. } => vec![(key, value)],
@@ -125,7 +126,7 @@ impl Action {
 }
 
 impl Answer {
-    /// The store's revision that the answer speaks of.
+    /// Returns the store revision in the response.
     pub(crate) fn revision(&self) -> Option<i64> {
         match self {
             Self::Written { revision }
@@ -139,7 +140,7 @@ impl Answer {
     }
 }
 
-/// The store's own account, from a watch: what each revision changed. `None` is a delete.
+/// The changes in each revision, as the store reports them. `None` is a delete.
 pub(crate) type Log = BTreeMap<i64, BTreeMap<Key, Option<String>>>;
 
 /// What the store held at some revision.

@@ -1,4 +1,4 @@
-//! Runs a command of the program, and looks at what it said.
+//! Runs a `tenure` command and captures its output.
 
 use serde_json::Value;
 use std::process::Command;
@@ -22,7 +22,7 @@ impl Ran {
     }
 }
 
-/// Against these members, or none.
+/// Runs `tenure` with these arguments. `endpoints` may be empty.
 pub(crate) fn tenure(endpoints: &str, arguments: &[&str]) -> Ran {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     let output = command.env_clear().args(["--endpoints", endpoints]).args(arguments).output().unwrap();

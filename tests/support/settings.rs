@@ -1,6 +1,7 @@
-//! What the environment asks of a test run: its length and its seed. It must not know what is tested.
+//! Reads a test run's length and seed from the environment. It must not know what is tested.
 //!
-//! `cargo test` runs a short form of every campaign. `TENURE_LONG=1` selects the long forms, as `scripts/test-long.sh` does.
+//! `cargo test` runs a short form of every campaign. `TENURE_LONG=1` selects the long forms, as `scripts/test-long.sh`
+//! does.
 #![allow(dead_code, reason = "each test program uses a part")]
 
 use std::str::FromStr;

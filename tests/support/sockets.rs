@@ -1,13 +1,15 @@
-//! Whose a connection on this machine is, by the kernel's tables. It must not know what goes over it.
+//! Finds the process that owns a local connection, from the kernel's tables. It must not know what the connection
+//! carries.
 
-/// Which of these processes holds the end of a connection that is at `port`, towards `peer_port`. The table is read in
-/// pieces and a socket can be missed while others come and go: who must know looks again.
+/// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so a
+/// socket can be missed while others open and close. Retry if you need an answer.
 pub(crate) fn owner(port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
     let socket = socket_of(port, peer_port)?;
     processes.iter().position(|process| process.is_some_and(|process| owns(process, &socket)))
 }
 
-/// How `/proc/<pid>/fd` shows it. By both ends: a port may be that of several connections, old ones included.
+/// Returns the socket's name as `/proc/<pid>/fd` shows it. Matches both ports, because several connections, including
+/// old ones, can share one.
 fn socket_of(port: u16, peer_port: u16) -> Option<String> {
     let at = |port: u16| format!("0100007F:{port:04X}");
     let ends = (at(port), at(peer_port));

@@ -1,4 +1,4 @@
-//! Servers that end with the tests, each in a process group of its own. It must not know their settings.
+//! Spawns servers that exit with the test process, each in its own process group. It must not know their settings.
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -7,7 +7,8 @@ use std::sync::{LazyLock, mpsc};
 
 type Order = (Command, mpsc::Sender<io::Result<Child>>);
 
-/// To the kernel the thread that starts a process is its parent: this one lives as long as the tests.
+/// A thread that spawns all servers and lives as long as the tests. The kernel treats the spawning thread as a
+/// process's parent.
 static STARTER: LazyLock<mpsc::Sender<Order>> = LazyLock::new(|| {
     let (sender, orders) = mpsc::channel::<Order>();
     std::thread::spawn(move || {
@@ -18,10 +19,11 @@ static STARTER: LazyLock<mpsc::Sender<Order>> = LazyLock::new(|| {
     sender
 });
 
-/// `command` is a `tenure serve`. In the group of the tests, the kernel would hang up on one that is stopped, and have
-/// it go on, when the guard of some other test's command ends: that group is orphaned unless a shell started it.
+/// Spawns a `tenure serve` command in its own process group. The tests' group is orphaned unless a shell started it. In
+/// that group, the kernel would send a paused server SIGHUP and SIGCONT when the guard process of another test's
+/// command exits.
 pub(super) fn spawn(mut command: Command) -> io::Result<Child> {
-    // Ctrl-C does not reach it there.
+    // Ctrl-C does not reach another process group, so the server has to exit with this process.
     command.process_group(0).args(["--end-with", &std::process::id().to_string()]);
     let (started, child) = mpsc::channel();
     STARTER.send((command, started)).map_err(io::Error::other)?;

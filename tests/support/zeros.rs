@@ -1,6 +1,6 @@
-//! Where the data in a preallocated file ends. It must not know the file's format.
+//! Finds the end of the data in a preallocated file. It must not know the file's format.
 
-/// The length of `bytes` without the zeros at its end.
+/// Returns the length of `bytes` without its trailing zeros.
 pub(crate) fn written(bytes: &[u8]) -> usize {
     // Whole pages are compared first: a debug build takes seconds to go through a log segment byte by byte.
     const PAGE: [u8; 4096] = [0; 4096];

@@ -1,24 +1,23 @@
-//! The flags and variables by which etcd is started, as far as they mean something here, so that what
-//! launches `etcd` can launch `tenure serve`.
+//! Translates etcd's flags and environment variables, so that whatever launches `etcd` can launch `tenure serve`.
 //!
-//! Invariants: what cannot be ignored without doing something else than was asked, such as encryption, is
-//! refused; everything else that has no meaning here earns a warning that says so.
+//! Invariants: an unsupported flag is rejected if ignoring it would do something other than what was asked for, as with
+//! encryption. Every other flag that has no effect here gets a warning.
 
 mod tls;
 
 use super::Source;
 use std::collections::BTreeMap;
 
-/// What a flag of etcd's becomes.
+/// How an etcd flag is handled.
 #[derive(Debug, Clone, Copy)]
 enum Meaning {
-    /// A setting of ours, after its value has been put into our words.
+    /// It maps to one of our settings. The function converts its value.
     Setting(&'static str, fn(&str) -> Result<String, String>),
-    /// Read together with others, in `settle`.
+    /// It is interpreted together with other flags, at the end of `translate`.
     Joint,
-    /// It has no effect, and this is why.
+    /// It has no effect. The text says why.
     Moot(&'static str),
-    /// To ignore it would be wrong.
+    /// It is rejected, because ignoring it would be wrong.
     Refused(&'static str),
 }
 
@@ -32,7 +31,7 @@ const NO_PROXY: &str = "Tenure is no proxy; let clients name several members";
 const JOIN: &str = "use --join and --bootstrap-expect instead";
 const ONE_CERTIFICATE: &str = "a member shows the same certificate to those it calls";
 
-/// Flags that are not settings of ours by the same name; variables are `ETCD_` and the name.
+/// The etcd flags that we have no setting of the same name for. Each also exists as an `ETCD_` variable.
 const FLAGS: &[(&str, Meaning)] = &[
     ("listen-client-urls", Setting("listen-client", listen)),
     ("advertise-client-urls", Setting("advertise-client", first_url)),
@@ -156,7 +155,7 @@ const FLAGS: &[(&str, Meaning)] = &[
     ("peer-skip-client-san-verification", Moot(NO_ADDRESSES)),
 ];
 
-/// What these flags of etcd's mean is told by the rest of their names.
+/// These etcd flags mean the same as the flag without the `experimental-` prefix.
 const EXPERIMENTAL: &[&str] = &[
     "experimental-backend-bbolt-freelist-type",
     "experimental-bootstrap-defrag-threshold-megabytes",
@@ -186,10 +185,11 @@ const EXPERIMENTAL: &[&str] = &[
     "experimental-warning-apply-duration",
     "experimental-warning-unary-request-duration",
 ];
-/// Of variables that begin as etcd's do, those that Kubernetes makes for a service called `etcd`, and what is no setting.
+/// `ETCD_` variables that are ignored silently: those that Kubernetes injects for a service called `etcd`, and others
+/// that are not settings.
 const OTHERS_VARIABLES: &[&str] = &["SERVICE_", "PORT", "UNSUPPORTED_ARCH", "VERSION", "VER"];
 
-/// Settings of ours that etcd has by the same name; their variables are read, too.
+/// Settings that have the same name in etcd. Their `ETCD_` variables are read too.
 const SHARED: &[&str] = &[
     "name",
     "data-dir",
@@ -208,7 +208,7 @@ const SHARED: &[&str] = &[
 
 const ENV_PREFIX: &str = "ETCD_";
 
-/// Names of etcd's flags that are none of ours, for the command line.
+/// Returns the names of the etcd-only flags, for the command-line parser.
 pub fn etcd_flags() -> impl Iterator<Item = &'static str> {
     FLAGS.iter().map(|(name, _)| *name).chain(EXPERIMENTAL.iter().copied())
 }
@@ -222,14 +222,14 @@ pub(super) fn is_flag(name: &str) -> bool {
     find(name).is_some()
 }
 
-/// What was found of etcd's, in our words.
+/// The etcd flags and variables that were given, translated to our settings.
 #[derive(Debug, Default)]
 pub(super) struct Translated {
     pub(super) env: Vec<(&'static str, String)>,
     pub(super) flags: Vec<(&'static str, String)>,
     pub(super) warnings: Vec<String>,
     pub(super) problems: Vec<String>,
-    /// As they stand there.
+    /// The untranslated values, by etcd flag name.
     given: BTreeMap<&'static str, (String, Source)>,
 }
 
@@ -255,10 +255,10 @@ pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String,
     found
 }
 
-/// A value of a setting that both have, where etcd writes it in another way.
+/// Converts the value of a shared setting from etcd's notation to ours.
 pub(super) fn shared_value(name: &str, text: &str) -> String {
     match name {
-        // etcd's is one time in milliseconds, within twice of which a member stands for election.
+        // etcd takes one number of milliseconds, and starts an election after one to two times that.
         "election-timeout" => match text.parse::<u64>() {
             Ok(ms) => format!("{ms}ms..{}ms", ms.saturating_mul(2)),
             Err(_) => text.to_owned(),
@@ -288,7 +288,7 @@ impl Translated {
         }
     }
 
-    /// Mode and retention are one setting here.
+    /// Combines etcd's compaction mode and retention into `auto-compact`.
     fn retention(&mut self) {
         let Some((retention, source)) = self.given.get("auto-compaction-retention").cloned() else { return };
         let mode = self.given.get("auto-compaction-mode").map_or("periodic", |(mode, _)| mode.as_str());
@@ -305,7 +305,7 @@ impl Translated {
         if source == Source::Flag { &mut self.flags } else { &mut self.env }.push(("auto-compact", value));
     }
 
-    /// What restricts who may come. etcd's word for anybody is an asterisk, or nothing.
+    /// Handles the flags that restrict access. In etcd, an asterisk or an empty value allows anybody.
     fn access(&mut self) {
         let given = |name: &str| self.given.get(name).filter(|(text, _)| !text.is_empty()).cloned();
         let (pages, hosts, proxy) = (given("cors"), given("host-whitelist"), given("proxy"));
@@ -327,13 +327,13 @@ impl Translated {
         }
     }
 
-    /// True if the members named by `initial-cluster` are there already, and are to be joined.
+    /// Returns whether `initial-cluster` names an existing cluster that this member should join.
     pub(super) fn joins(&self) -> bool {
         self.given.get("initial-cluster-state").is_some_and(|(state, _)| state == "existing")
     }
 }
 
-/// The peer URLs of the others in an `initial-cluster`.
+/// Returns the peer URLs of the other members in an `initial-cluster`.
 pub(super) fn others(initial_cluster: &str, name: &str) -> String {
     let members = initial_cluster.split(',').filter_map(|member| member.split_once('='));
     members.filter(|(member, _)| *member != name).map(|(_, url)| url).collect::<Vec<_>>().join(",")
@@ -348,7 +348,7 @@ fn millis(text: &str) -> Result<String, String> {
     Ok(format!("{ms}ms"))
 }
 
-/// Zero is etcd's word for its default.
+/// In etcd, zero selects the default.
 fn quota(text: &str) -> Result<String, String> {
     Ok(if text == "0" { String::new() } else { text.to_owned() })
 }
@@ -357,7 +357,7 @@ fn first_url(text: &str) -> Result<String, String> {
     Ok(text.split(',').next().unwrap_or_default().trim().to_owned())
 }
 
-/// Where to listen, each address once. One that listens everywhere has the others of its port.
+/// Converts listen URLs to addresses without duplicates. `0.0.0.0` replaces other addresses with the same port.
 fn listen(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim).filter(|url| !url.is_empty());
     let mut addresses = Vec::new();

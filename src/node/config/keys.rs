@@ -5,21 +5,21 @@ use super::parse::distance;
 
 #[derive(Debug, Clone, Copy)]
 pub struct KeyDef {
-    /// As a flag and in the file; the variable is `TENURE_` and this in upper snake case.
+    /// The name as a flag and in the file. The variable is `TENURE_` plus this name in upper snake case.
     pub name: &'static str,
     pub value_name: &'static str,
     pub default: &'static str,
     pub help: &'static str,
-    /// Never shown.
+    /// Whether the value is masked wherever it is shown.
     pub secret: bool,
-    /// May change while the member runs: SIGHUP applies it.
+    /// Whether SIGHUP applies a new value without a restart.
     pub live: bool,
 }
 
 const MASK: &str = "********";
 
 impl KeyDef {
-    /// A value as it may be shown to people and in errors.
+    /// Returns the value for display and error messages, masked if it is secret.
     pub(super) fn shown<'a>(&self, text: &'a str) -> &'a str {
         if self.secret && !text.is_empty() { MASK } else { text }
     }
@@ -231,7 +231,7 @@ pub const KEYS: &[KeyDef] = &[
     key("etcd-metrics", "true|false", "true", "Also expose the etcd metric names that its dashboards need"),
 ];
 
-/// What the client reads from the environment; never a misspelt setting of the server.
+/// Variables that the client reads. They are never reported as misspelled server settings.
 pub(super) const CLIENT_VARIABLES: &[&str] = &[
     "ENDPOINTS",
     "TIMEOUT",
@@ -250,14 +250,14 @@ pub(super) const CLIENT_VARIABLES: &[&str] = &[
     "KEY_FILE",
 ];
 
-/// Further from a known key than this, a name is not taken for a slip.
+/// The largest edit distance from a known key that still counts as a typo.
 const SLIP_MAX: usize = 3;
 
 pub(super) fn find(name: &str) -> Option<&'static KeyDef> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// The key that `name` was probably meant to be.
+/// Returns the key that `name` is probably a misspelling of.
 pub(super) fn suggestion(name: &str) -> Option<&'static str> {
     let name = name.replace('_', "-").to_ascii_lowercase();
     KEYS.iter()

@@ -1,4 +1,4 @@
-//! Text to values: durations, sizes, addresses, origins. Each parser says what it expected.
+//! Parsers for setting values: durations, sizes, addresses, origins. Each error says what was expected.
 
 use super::{AutoCompact, ElectionTimeout, LogFormat, MetricsAddress};
 use crate::model::KeyRange;
@@ -65,7 +65,7 @@ pub(super) fn addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
     text.split(',').map(|one| address(one.trim())).collect()
 }
 
-/// More than there can be means as many as there can.
+/// Parses a stream limit. Values above the maximum are clamped to it.
 pub(super) fn streams(text: &str) -> Result<u32, String> {
     match text.trim().parse::<u64>() {
         Ok(0) | Err(_) => Err("expected a number above 0".to_owned()),
@@ -96,13 +96,13 @@ pub(super) fn url(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// As `url`, or with `https`.
+/// Parses a URL like `url`, but also accepts `https`.
 pub(super) fn client_url(text: &str) -> Result<String, String> {
     let plain = text.strip_prefix("https://").map_or_else(|| text.to_owned(), |rest| format!("http://{rest}"));
     url(&plain).map(|_| text.to_owned())
 }
 
-/// A peer's URL, with a port. Members speak TLS to each other whether it says `http` or `https`.
+/// Parses a peer URL, which must have a port. Members use TLS whether it says `http` or `https`.
 pub(super) fn peer_url(text: &str) -> Result<String, String> {
     let parsed = client_url(text)?;
     let port = parsed.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
@@ -112,7 +112,7 @@ pub(super) fn peer_url(text: &str) -> Result<String, String> {
     }
 }
 
-/// Peer URLs, or hosts whose peer port is the usual one.
+/// Parses a list of peer URLs or hosts. The port defaults to `PEER_PORT`.
 pub(super) fn peer_urls(text: &str) -> Result<Vec<String>, String> {
     let hosts = text.split(',').map(str::trim).filter(|host| !host.is_empty());
     let whole = |host: &str| {
@@ -123,7 +123,7 @@ pub(super) fn peer_urls(text: &str) -> Result<Vec<String>, String> {
     hosts.map(whole).collect()
 }
 
-/// `n1=http://10.0.0.1:2380,n2=…`, each name and each URL once.
+/// Parses `n1=http://10.0.0.1:2380,n2=…`. Names and URLs must be unique.
 pub fn initial_cluster(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut members: Vec<(String, String)> = Vec::new();
     for member in text.split(',').map(str::trim).filter(|member| !member.is_empty()) {
@@ -149,7 +149,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// `NAME=HOST:PORT`, several by commas.
+/// Parses a comma-separated list of `NAME=HOST:PORT`.
 pub(super) fn namespaces(text: &str) -> Result<Vec<(String, SocketAddr)>, String> {
     let one = |text: &str| {
         let (name, at) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
@@ -160,7 +160,7 @@ pub(super) fn namespaces(text: &str) -> Result<Vec<(String, SocketAddr)>, String
     text.split(',').map(str::trim).filter(|text| !text.is_empty()).map(one).collect()
 }
 
-/// Without the dots that may stand around it.
+/// Parses a domain, dropping a leading `*.` and surrounding dots.
 pub(super) fn domain(text: &str) -> Result<Option<String>, String> {
     let domain = text.trim_start_matches("*.").trim_matches('.').to_ascii_lowercase();
     if domain.is_empty() {
@@ -272,7 +272,7 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
-/// Single-character edits between two words.
+/// Returns the edit distance (Levenshtein) between two words.
 pub(super) fn distance(left: &str, right: &str) -> usize {
     let right: Vec<char> = right.chars().collect();
     let mut row: Vec<usize> = (0..=right.len()).collect();

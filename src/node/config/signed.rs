@@ -1,11 +1,11 @@
-//! Which signed tokens (JWT) count, and for whom: those of an identity provider, and etcd's.
+//! Settings for signed tokens (JWT): those of an identity provider, and etcd-style tokens.
 
 use super::{Check, parse};
 use crate::service::auth::jwt::{ProviderSettings, Rules, SignMethod};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// As etcd's `--auth-token=jwt,…` says it.
+/// The options of etcd's `--auth-token=jwt,…`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnTokenFiles {
     pub method: SignMethod,
@@ -18,16 +18,16 @@ pub struct OwnTokenFiles {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Oidc {
     pub settings: ProviderSettings,
-    /// Its keys; without this file it is asked for them.
+    /// A file with the provider's keys. If `None`, they are fetched from the provider.
     pub keys: Option<PathBuf>,
-    /// Whom to trust when it is asked; without this file, whom this system does.
+    /// CA certificates to trust when calling the provider. If `None`, the system's are used.
     pub authorities: Option<PathBuf>,
 }
 
-/// How long etcd's count.
+/// The default lifetime of etcd-style JWTs.
 const TTL: Duration = Duration::from_secs(300);
 
-/// `None`: random tokens, which the cluster keeps.
+/// Parses `auth-token`. Returns `None` for simple tokens, which are random and stored in the cluster.
 pub(super) fn auth_token(text: &str) -> Result<Option<OwnTokenFiles>, String> {
     let mut options = text.split(',');
     match options.next().map(str::trim) {
@@ -58,7 +58,7 @@ pub(super) fn auth_token(text: &str) -> Result<Option<OwnTokenFiles>, String> {
     Ok(Some(OwnTokenFiles { method, public, private, ttl }))
 }
 
-/// Without its end, as the provider itself writes it. In plaintext only from this host.
+/// Checks the issuer URL and returns it unchanged. Plain HTTP is allowed only for this host.
 fn issuer(text: &str) -> Result<String, String> {
     let is_here = |rest: &str| {
         let host = rest.split('/').next().unwrap_or_default();

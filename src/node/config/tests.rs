@@ -1,4 +1,4 @@
-//! Layers, checks and messages of the settings.
+//! Tests for the layering, validation and error messages of the settings.
 
 use super::*;
 

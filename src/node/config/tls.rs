@@ -1,15 +1,15 @@
-//! Which settings make TLS for clients, and what must hold between them.
+//! Parses the TLS settings and checks the constraints between them.
 
 use super::{Check, parse};
 use crate::net::tls::{ClientAuth, Naming, ServerFiles, Version, Versions};
 use std::path::PathBuf;
 
-/// Who is let in on the client port.
+/// Which connections the client port accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsMode {
-    /// Plaintext and TLS; others are told of plaintext.
+    /// Accepts plaintext and TLS, and advertises `http`.
     Allow,
-    /// Plaintext and TLS; others are told of TLS.
+    /// Accepts plaintext and TLS, and advertises `https`.
     Prefer,
     Require,
 }
@@ -18,13 +18,13 @@ pub enum TlsMode {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
     pub mode: TlsMode,
-    /// Without a certificate if this member makes its own.
+    /// The certificate path is empty if this member uses a self-signed certificate.
     pub files: ServerFiles,
     pub makes_own: bool,
 }
 
 impl Tls {
-    /// What others are told to begin this member's URL with.
+    /// Returns the scheme of the advertised client URL.
     pub(super) fn scheme(tls: Option<&Self>) -> &'static str {
         match tls.map(|tls| tls.mode) {
             None | Some(TlsMode::Allow) => "http",
@@ -153,7 +153,7 @@ pub(super) fn naming(text: &str) -> Result<Naming, String> {
     }
 }
 
-/// Also as etcd writes them.
+/// Parses a TLS version. Also accepts etcd's spelling, such as `TLS1.2`.
 fn version(text: &str) -> Result<Version, String> {
     match text.strip_prefix("TLS").unwrap_or(text) {
         "1.2" => Ok(Version::Tls12),

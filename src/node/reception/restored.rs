@@ -1,8 +1,8 @@
-//! A member's answers to others while a cluster forms from a backup, and afterwards to those that come late.
+//! Handles requests from other members while a cluster forms from a backup, and from members that arrive late.
 //!
-//! Invariants: a voter's place goes only to the data directory that it was made for, or to a newcomer if nobody has had
-//! it; having the backup lets a member in only under a name that is still awaited. It must not know how the
-//! founder is chosen.
+//! Invariants: a voter's slot goes only to the data directory that it was created for, or to a new member if it was
+//! never filled. Having the backup admits a member only under a name that is still awaited. This module must not know
+//! how the founder is chosen.
 
 use super::{Answer, Card, JOIN, Reception, Told, Visitor};
 use crate::node::error::{NodeError, setting};
@@ -25,7 +25,7 @@ pub(in crate::node) enum Stage {
     Other,
 }
 
-/// What a member says about its part in a restore.
+/// A member's restore status, as sent to other members.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(in crate::node) struct Report {
     pub(in crate::node) card: Card,
@@ -37,12 +37,12 @@ pub(in crate::node) struct Report {
     pub(in crate::node) is_awaiting_you: bool,
 }
 
-/// A member's own part in a restore.
+/// This member's restore state.
 pub(in crate::node) struct RestoreState {
     mark: Option<Mark>,
     has_initial_cluster: bool,
     is_founding: bool,
-    /// A member of another cluster with the same origin, if one was heard since this was last taken.
+    /// A member of another cluster with the same origin, if one was seen since the last `take_twin`.
     twin: Option<Card>,
 }
 
@@ -53,8 +53,8 @@ impl RestoreState {
 }
 
 impl Card {
-    /// The id that a restored cluster gives to this member. Copies of one restored directory share their random id, but
-    /// each makes its own key.
+    /// Returns the id that a restored cluster gives to this member. Copies of one restored directory share their random
+    /// id, but each generates its own key.
     pub(in crate::node) fn restored_id(&self, key: u128) -> MemberId {
         (self.node_id ^ u64::try_from(key >> 76).unwrap_or_default()) | 1
     }
@@ -130,7 +130,7 @@ impl Reception {
         let (members, mut member) = (consensus.roster().list(), other.card.member(Some(key)));
         let (mut node_id, is_awaited) = (other.card.restored_id(key), mark.is_awaiting(&member.name));
         match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_expected()) {
-            // A late member keeps the id of the place that it filled, and may have missed the answer.
+            // A late member keeps the id of the slot that it filled. It may be retrying after a lost response.
             Some((id, known)) if known.incarnation.is(member.incarnation) && (*id == node_id || is_awaited) => {
                 node_id = *id
             }

@@ -1,5 +1,5 @@
-//! Exactly once: a counter that is added to under idempotency keys, again and again until it is answered,
-//! stands at the number of additions that were acknowledged, give or take those never settled.
+//! Exactly once: increments are retried with idempotency keys until they are answered. The counter must equal the
+//! number of acknowledged increments, plus at most those with an unknown outcome.
 
 use super::replay::Replay;
 use crate::ledger::Book;

@@ -1,5 +1,5 @@
-//! Election safety: in one term, one leader commits. (Raft here orders leaders by term and member, so
-//! two may stand up in a term one after another; then the first has committed nothing.)
+//! Election safety: only one leader commits in each term. (Our Raft orders leaders by term and member id, so two may
+//! lead one after the other in a term. The first has then committed nothing.)
 
 use std::collections::BTreeMap;
 use tenure::model::LogPosition;

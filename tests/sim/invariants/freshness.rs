@@ -1,5 +1,5 @@
-//! The read barrier: a linearizable answer reflects all that anyone was told before it was asked for,
-//! and each answer is the state at the revision that it names. Writes come after what was told before.
+//! The read barrier: a linearizable read reflects everything acknowledged before it was sent, and each response matches
+//! the state at the revision that it names. Writes are ordered after everything acknowledged before them.
 
 use super::replay::Replay;
 use crate::ledger::{Book, Fate, Read, Write};

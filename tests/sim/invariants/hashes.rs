@@ -3,7 +3,7 @@
 use tenure::machine::View;
 use tenure::raft::MemberId;
 
-/// Why these members are not all in one state.
+/// Describes the difference if these members are not all in the same state.
 pub(crate) fn unequal(views: &[(MemberId, View)]) -> Option<String> {
     let state = |view: &View| (view.applied().map(|at| at.index), view.revision(), view.state_hash());
     let (_, first) = views.first()?;

@@ -1,5 +1,5 @@
-//! The past is as it was: differences, the revision at a time, and what was taken back. Times never go back, whatever
-//! clocks do.
+//! History queries are correct: diffs, the revision at a given time, and reverts. Log time never decreases, whatever
+//! the clocks do.
 
 use super::replay::Replay;
 use crate::ledger::{Book, Look};
@@ -29,7 +29,7 @@ fn judge(look: &Look, times: &[(Revision, u64)], replay: &Replay) -> Option<Stri
         Look::Find { who, at_ms, found, floor, compacted } => {
             let by_then = |(_, time): &&(Revision, u64)| *time <= *at_ms;
             let time = times.iter().find(|(revision, _)| revision == found).map_or(0, |(_, time)| *time);
-            // What former releases wrote has no time, and is found roughly.
+            // Revisions in the format of earlier releases have no timestamp, so lookups among them are approximate.
             let first = times.iter().find(|(_, time)| *time != 0)?.1;
             let known = times.iter().filter(|(revision, _)| revision <= floor).rfind(by_then)?.0;
             let is_right = *found >= known && (time <= *at_ms || found <= compacted);

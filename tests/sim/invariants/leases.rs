@@ -1,11 +1,10 @@
-//! Leases: none ends before its TTL after the sending of the last renewal that was answered, whatever
-//! becomes of leaders, clocks and processes. (That each ends in bounded time once all is well, the healing
-//! waits for.)
+//! Leases: none expires earlier than its TTL after the last acknowledged renewal was sent, whatever happens to leaders,
+//! clocks and processes. (The healing phase checks that each lease does expire in bounded time.)
 
 use crate::ledger::Book;
 use tenure::model::{DeleteReason, EventKind};
 
-/// Members' and clients' time move in ticks.
+/// Tolerance, because members' and clients' clocks advance in ticks.
 const SLACK_US: u64 = 20_000;
 
 pub(crate) fn check(book: &Book) -> Vec<String> {

@@ -1,6 +1,6 @@
-//! Locks: tokens rise from one grant to the next; what an older holder writes under its token is refused
-//! once a later one has written; and nobody is told that it holds by a member that did not know, when
-//! its turn came, that the claim had ended long before.
+//! Locks: fencing tokens increase with each grant. An earlier holder's writes are rejected once a later holder has
+//! written. A member never grants a lock to a claim that had already ended before that member saw the claim's turn
+//! come.
 
 use super::replay::Replay;
 use crate::ledger::{Book, Grant};
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use tenure::model::EventKind;
 
-/// Keys written only under a fence, with the token as their value.
+/// The prefix of keys that are written only under a fence, with the token as their value.
 pub(crate) const GUARDED: &[u8] = b"guarded/";
 
 pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
@@ -51,8 +51,8 @@ fn judge(grant: &Grant, book: &Book, replay: &Replay) -> Option<String> {
     if let Some(first) = claims.iter().map(|kv| kv.create_revision).min().filter(|first| first < token) {
         return Some(format!("locks: {of} was granted with token {token} at {revision}, where {first} is before it"));
     }
-    // Its turn came with the last deletion before it; whoever confirms it after having applied that must
-    // know of every end of the claim that was applied anywhere by then.
+    // The claim's turn came when the last claim ahead of it was deleted. A member that grants it after applying that
+    // deletion must know if the claim had ended on any member by then.
     let turn = replay.deletions_before(&of.claims(), *token).into_iter().max()?;
     let turn_us = *book.local_us.get(&(*member, turn))?;
     let ended = replay.deleted_after(key, *token)?;

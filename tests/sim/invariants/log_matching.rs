@@ -1,18 +1,18 @@
-//! Log matching: two logs that have an entry of one index, term and leader have the same entry there,
-//! and the same before it.
+//! Log matching: if two logs have an entry with the same index, term and leader, that entry and the ones before it are
+//! identical.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tenure::raft::MemberId;
 use tenure::storage::wal::{Wal, WalEntry};
 
-/// How far back a look goes: what is older has been looked at before, or is committed.
+/// How many entries back each check goes. Older entries have been checked before, or are committed.
 const LOOK_BACK: u64 = 64;
 const HEADER_BYTES: usize = 26;
 
 #[derive(Debug, Default)]
 pub(crate) struct LogMatching {
-    /// What stands at a place, and the place before it.
+    /// For each position: the entry's hash, and the position before it.
     seen: BTreeMap<Place, (u64, Option<Place>)>,
     pub(crate) looked_at: u64,
 }

@@ -1,5 +1,5 @@
-//! What must hold in every run, one file each. Those with a type are judged while the run goes on, the
-//! others at its end, from the ledger. Each answers with what is wrong, in words.
+//! The invariants that must hold in every run, one per file. Those with their own type are checked during the run, and
+//! the others at the end, from the ledger. Each returns a description of what is wrong.
 
 mod counters;
 mod election;
@@ -25,7 +25,7 @@ pub(crate) use state_machine::StateMachine;
 use super::ledger::Book;
 use replay::Replay;
 
-/// Judges a run that has ended.
+/// Checks a finished run, and returns its violations.
 pub(crate) fn judge(book: &Book) -> Vec<String> {
     let replay = Replay::of(book);
     let mut found = Vec::new();

@@ -1,4 +1,5 @@
-//! The store's history as its members told it, by key: what a read at any revision must have seen.
+//! The store's history by key, rebuilt from the members' events. It gives the expected result of a read at any
+//! revision.
 
 use crate::ledger::Book;
 use bytes::Bytes;
@@ -23,7 +24,7 @@ impl Replay {
         Self { keys, revisions: book.told.keys().copied().collect() }
     }
 
-    /// Every revision was applied by somebody, so none may be missing.
+    /// Reports gaps in the revisions. Some member applied every revision, so none may be missing.
     pub(crate) fn holes(&self) -> Vec<String> {
         let pairs = self.revisions.windows(2).filter(|pair| pair[1] != pair[0] + 1);
         pairs.map(|pair| format!("revisions: nobody applied what is between {} and {}", pair[0], pair[1])).collect()
@@ -45,13 +46,14 @@ impl Replay {
         keys.filter(|key| range.shows(key)).filter_map(|key| self.at(key, revision)).collect()
     }
 
-    /// When a key was next deleted, from `revision` on.
+    /// Returns the first revision at or after `revision` that deleted the key.
     pub(crate) fn deleted_after(&self, key: &Bytes, revision: Revision) -> Option<Revision> {
         let versions = self.keys.get(key)?;
         versions.range(revision..).find(|(_, state)| state.is_none()).map(|(at, _)| *at)
     }
 
-    /// The deletions below a prefix of keys that had been created before `created` and were there at it.
+    /// Returns the revisions that deleted the keys in `range` that were older than revision `created` and still existed
+    /// then.
     pub(crate) fn deletions_before(&self, range: &KeyRange, created: Revision) -> Vec<Revision> {
         let from = Bound::Included(range.start.clone());
         let to = range.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
@@ -63,7 +65,7 @@ impl Replay {
     }
 }
 
-/// What an event says, without where its former state lies, which is the member's own affair.
+/// Compares two events. Ignores where the previous version is stored, which differs between members.
 pub(crate) fn same_event(one: &Event, other: &Event) -> bool {
     one.kind == other.kind && one.kv == other.kv
 }

@@ -1,4 +1,4 @@
-//! Revisions rise: what a member shows to stale readers never goes back, restarts included.
+//! Monotonic revisions: the revision that a member shows to stale readers never decreases, even across restarts.
 
 use std::collections::BTreeMap;
 use tenure::model::Revision;

@@ -1,5 +1,5 @@
-//! State machine safety: no two members apply different things at one place of the log, nor tell
-//! different events of one revision; not before, between or after restarts and snapshots.
+//! State machine safety: no two members apply different entries at one log index, or publish different events for one
+//! revision, regardless of restarts and snapshots.
 
 use super::replay::same_event;
 use std::collections::BTreeMap;

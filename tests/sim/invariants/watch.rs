@@ -1,5 +1,5 @@
-//! Watches: each stream is ordered, without a repetition or a gap, all events of a revision together, only
-//! what was asked for, with the true former states; and a bookmark is never ahead of the events.
+//! Watches: each stream is ordered and has no duplicates or gaps. It delivers all events of a revision together, only
+//! for the requested keys, and with the correct previous values. A progress notification is never ahead of the events.
 
 use super::replay::{Replay, same_event};
 use crate::ledger::{Book, Said, Stream};
@@ -9,7 +9,7 @@ pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
     book.streams.iter().filter_map(|stream| judge(stream, book, replay)).collect()
 }
 
-/// The first revision after `after` that has anything for the stream.
+/// Returns the first revision after `after` that has events in `range`, with those events.
 fn due(book: &Book, range: &KeyRange, after: Revision) -> Option<(Revision, Vec<Event>)> {
     book.told.range(after + 1..).find_map(|(revision, told)| {
         let events: Vec<Event> =
@@ -67,7 +67,7 @@ fn judge(stream: &Stream, book: &Book, replay: &Replay) -> Option<String> {
 fn former(events: &RevisionEvents, previous: &[Option<KeyValue>], replay: &Replay) -> Option<String> {
     events.events.iter().zip(previous).find_map(|(event, told)| {
         let true_one = replay.at(&event.kv.key, events.revision - 1);
-        // Compacted ones are left out, and a revision of before the stream's store is not known here.
+        // Compacted previous values are omitted, and revisions from before the stream's store are not known here.
         let told = told.as_ref()?;
         let same = true_one.is_some_and(|kv| kv.mod_revision == told.mod_revision && kv.value == told.value);
         (!same).then(|| format!("{:?} instead of {:?}", told.value, true_one.map(|kv| &kv.value)))

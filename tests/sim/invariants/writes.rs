@@ -1,5 +1,5 @@
-//! Acknowledged writes survive, whole, at their revision; what was refused never happened; what is
-//! unknown happened at most once, whole or not at all; and each answer about compares is true.
+//! Acknowledged writes survive in full at their revision. Rejected writes never happen. Writes with an unknown outcome
+//! happen atomically and at most once. Every reported compare result is correct.
 
 use super::replay::Replay;
 use crate::ledger::{Book, Branch, Fate, Write};

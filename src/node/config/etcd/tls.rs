@@ -1,8 +1,8 @@
-//! etcd's settings of TLS for clients, which mean something only together: its URLs say whether there is any.
+//! Translates etcd's client TLS flags. They must be read together, because the listen URLs decide whether TLS is on.
 
 use super::{Source, Translated};
 
-/// What only a port with TLS has.
+/// Settings that apply only to a port with TLS.
 const OF_TLS: &[&str] = &["tls-cert", "tls-key", "tls-auto", "tls-client-crl", "tls-client-hosts", "tls-cipher-suites"];
 
 impl Translated {
@@ -34,7 +34,7 @@ impl Translated {
         if let Some((path, source)) = authorities {
             self.set(source, "tls-client-ca", &path);
             if names_users.is_none() {
-                // Then etcd asks for certificates, and takes nobody's name from them.
+                // In this case etcd requires client certificates, but does not take user names from them.
                 self.set(source, "tls-client-user", "none");
             }
         }
