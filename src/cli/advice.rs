@@ -1,10 +1,10 @@
-//! What members say, in the words of the command line: they speak of the API's parameters, and advise those who write
-//! requests.
+//! Rewords the server's errors and hints for the command line. The server names API parameters, and its hints are meant
+//! for API users.
 
 use crate::client::Problem;
 use std::ffi::OsStr;
 
-/// A refusal, with the flags that were typed in place of the parameters that they became.
+/// Returns the problem's summary, with each API parameter replaced by the flag that the user typed for it.
 pub(super) fn told(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
     let parameter = problem.more.get("parameter").and_then(serde_json::Value::as_str).unwrap_or_default();
     let summary = problem.summary();
@@ -15,7 +15,7 @@ pub(super) fn told(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
         match at % 2 {
             0 => text.push_str(part),
             _ if is_typed(&flag, typed) => text.push_str(&flag),
-            // It was an argument by its place.
+            // The parameter was given as a positional argument.
             _ if name == parameter => text.push_str(&name.replace(['_', '-'], " ")),
             _ => text.extend(["`", part, "`"]),
         }
@@ -30,10 +30,10 @@ fn is_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
         .any(|rest| rest.is_empty() || rest.starts_with('='))
 }
 
-/// What to do about it here.
+/// Returns the command-line hint for a problem, falling back to the server's hint.
 pub(super) fn hint(problem: &Problem) -> Option<String> {
     let hint = match problem.code.as_str() {
-        // What was wrong has been said.
+        // The message already says what was wrong.
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,
         "empty-key" => "a key has at least one byte; `tenure ls` lists them",
         "bad-ttl" => "a key or lease lives between 1s and 365d",

@@ -1,4 +1,4 @@
-//! What a shell is told when it asks how a line could go on: commands and flags, and keys of the store.
+//! Shell completion for commands, flags and keys in the store.
 
 use super::exit::CliError;
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
@@ -8,18 +8,18 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::ffi::OsStringExt as _;
 use std::process::{Command, Stdio};
 
-/// Names the shell that asks.
+/// The environment variable that names the shell requesting completions.
 const VARIABLE: &str = "TENURE_COMPLETE";
 const KEYS_MAX: usize = 500;
-/// What says which members to ask, and as whom.
+/// Options that select the members and credentials. They are passed on to the key lookup.
 const PASSED_ON: [&str; 8] = ["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key"];
 
-/// Answers a shell and ends the process, if it is one that asks.
+/// If a shell is requesting completions, prints them and exits.
 pub(super) fn answer(definition: fn() -> clap::Command) {
     CompleteEnv::with_factory(definition).var(VARIABLE).complete();
 }
 
-/// The script by which a shell asks.
+/// Returns the script that registers completion with a shell.
 pub(super) fn script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
     let (shells, name) = (Shells::builtins(), shell.to_string());
     let shell = shells.completer(&name).ok_or_else(|| CliError::other(format!("{name} is not known")))?;
@@ -32,7 +32,7 @@ pub(super) fn keys() -> ArgValueCompleter {
     ArgValueCompleter::new(like)
 }
 
-/// The next level of keys. Another process of this program asks, which finds members and logins as every command does.
+/// Completes a key to the next level. It runs `tenure ls`, which finds members and logins as every command does.
 fn like(begun: &OsStr) -> Vec<CompletionCandidate> {
     let Ok(program) = std::env::current_exe() else { return Vec::new() };
     let mut command = Command::new(program);
@@ -44,7 +44,7 @@ fn like(begun: &OsStr) -> Vec<CompletionCandidate> {
     let lines = listing.stdout.take().into_iter().flat_map(|lines| BufReader::new(lines).split(b'\n'));
     let found =
         lines.map_while(Result::ok).take(KEYS_MAX).map(OsString::from_vec).map(CompletionCandidate::new).collect();
-    // What more there is, nobody would read.
+    // More candidates would be of no use.
     listing.kill().ok();
     listing.wait().ok();
     found

@@ -1,4 +1,4 @@
-//! The client's file, `~/.config/tenure/config.toml`: named sets of defaults.
+//! The client's configuration file, `~/.config/tenure/config.toml`, which holds contexts: named sets of defaults.
 
 use super::exit::CliError;
 use super::output::Mode;
@@ -6,7 +6,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Names another file.
+/// The environment variable that overrides the file's path.
 const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
 
 #[derive(Debug, Default, Deserialize)]
@@ -25,16 +25,16 @@ pub(super) struct Context {
     pub(super) timeout: Option<String>,
     pub(super) output: Option<Mode>,
     pub(super) namespace: Option<String>,
-    /// A name; the password comes from the file, or is asked for.
+    /// The user name. The password comes from `password_file` or a prompt.
     pub(super) user: Option<String>,
     pub(super) password_file: Option<PathBuf>,
-    /// Whom to trust over TLS, and what to show there.
+    /// CA certificates to trust. `cert` and `key` are the client certificate and its private key.
     pub(super) ca: Option<PathBuf>,
     pub(super) cert: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
 }
 
-/// The named context, else the current one, else nothing.
+/// Loads the named context, falling back to the current one and then to an empty one.
 pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
     let Some(path) = path() else { return chosen(File::default(), name, "the client's file") };
     let shown = path.display().to_string();
@@ -52,7 +52,7 @@ fn path() -> Option<PathBuf> {
     Some(directory()?.join("config.toml"))
 }
 
-/// Where the client keeps its files.
+/// Returns the client's configuration directory.
 pub(super) fn directory() -> Option<PathBuf> {
     let base = match std::env::var_os("XDG_CONFIG_HOME").filter(|dir| !dir.is_empty()) {
         Some(dir) => PathBuf::from(dir),

@@ -1,7 +1,7 @@
-//! Who the command line asks as: from flags, variables, the context, a file, or a question at the terminal.
+//! Determines the client's credentials from flags, environment variables, the context, a file, or a terminal prompt.
 //!
-//! Invariants: a password is asked for on the terminal itself and not shown there, so that standard input and
-//! output stay the command's; the terminal is as it was afterwards; no message shows a password or token.
+//! Invariants: a password prompt uses the terminal directly and does not echo, so standard input and output remain the
+//! command's. The terminal is restored afterwards. No message shows a password or token.
 
 use super::args::Global;
 use super::exit::CliError;
@@ -11,16 +11,17 @@ use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-/// More than the server takes.
+/// Input limit for a password. It is more than the server accepts.
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
 const TERMINAL: &str = "/dev/tty";
 const INTERRUPT: u8 = 0x03;
 const END: u8 = 0x04;
 const ERASE_LINE: u8 = 0x15;
-/// As a shell has it for SIGINT.
+/// The exit code that shells use for SIGINT.
 const INTERRUPTED: u8 = 130;
 
-/// Flags and variables, else the context. With `--curl` no password is asked for, since none is printed.
+/// Returns the credentials from flags and variables, or else from the context. With `--curl` there is no password
+/// prompt, since no password is printed.
 pub(super) fn of(
     global: &Global,
     context_user: Option<&str>,
@@ -62,20 +63,20 @@ pub(super) fn of(
 /// A user's name and password.
 pub(super) struct Login {
     pub(super) name: String,
-    /// The password, without what editors add to a file.
+    /// The password, without the byte-order mark and blank lines that editors add to a file.
     pub(super) password: String,
     /// The password as 0.2.0 read it from a file and stored it, if that differs.
     pub(super) untrimmed: Option<String>,
 }
 
-/// Leaves out a byte-order mark and blank last lines. Blanks at the end of the password's own line stay.
+/// Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept.
 fn trim_file_password(text: &str) -> &str {
     let text = text.trim_start_matches('\u{feff}');
     let content = text.trim_end().len();
     text[content..].find(['\r', '\n']).map_or(text, |line_end| &text[..content + line_end])
 }
 
-/// Asks at the terminal for the password that a user has now.
+/// Prompts on the terminal for a user's current password.
 pub(super) fn ask_current_password(user: &str) -> Result<String, CliError> {
     asked("current password", user, "--user NAME with --password-file FILE")
 }
@@ -143,7 +144,7 @@ fn asked(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
     String::from_utf8(typed).map_err(|_| CliError::Usage("the password is not UTF-8 text".to_owned()))
 }
 
-/// What is typed until Return; `None` if the terminal's user gives up.
+/// Reads a line with basic editing. Returns `None` if the user cancels.
 fn line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
     let (mut typed, mut byte) = (Vec::new(), [0]);
     loop {
@@ -164,7 +165,7 @@ fn line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
     }
 }
 
-/// A terminal that shows nothing and interprets nothing, so that an interrupt, too, leaves it as it was.
+/// Turns off the terminal's echo, line editing and signal keys until dropped, so that it is restored even after Ctrl-C.
 struct Quiet<'a> {
     terminal: &'a File,
     before: Termios,
@@ -184,7 +185,7 @@ impl<'a> Quiet<'a> {
 
 impl Drop for Quiet<'_> {
     fn drop(&mut self) {
-        // A terminal that is gone needs no mending.
+        // If the terminal is gone, there is nothing to restore.
         tcsetattr(self.terminal, OptionalActions::Flush, &self.before).ok();
     }
 }

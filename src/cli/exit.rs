@@ -20,7 +20,8 @@ pub(super) const UNAVAILABLE: u8 = 7;
 pub(super) const OUTCOME_UNKNOWN: u8 = 8;
 pub(super) const COMPACTED: u8 = 9;
 pub(super) const UNHEALTHY: u8 = 10;
-/// As shells and docker have them: a wrapper failed, its command is not executable, is not there, was killed by a signal.
+/// Exit codes as in shells and docker: the wrapper failed; its command is not executable, was not found, or was killed
+/// by a signal.
 pub(super) const WRAPPER_FAILED: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NO_COMMAND: u8 = 127;
@@ -36,16 +37,16 @@ pub(super) enum CliError {
     Config(#[from] ConfigError),
     #[error("{message}")]
     Failed { message: String, hint: Option<String>, code: u8 },
-    /// A failure with better advice than its own.
+    /// An error whose hint is replaced by a better one.
     #[error("{error}")]
     Advised { error: Box<CliError>, hint: String },
-    /// A failure in words that fit better what was typed.
+    /// An error whose message is reworded to match what the user typed.
     #[error("{message}")]
     Said { error: Box<CliError>, message: String },
-    /// Whoever read our output has seen enough.
+    /// The reader of our output has closed the pipe.
     #[error("standard output was closed")]
     PipeClosed,
-    /// Everything has been said already.
+    /// Exit with this code and print nothing more.
     #[error("exit code {0}")]
     Told(u8),
 }
@@ -67,7 +68,7 @@ impl CliError {
         Self::other(format!("{context}: {error}"))
     }
 
-    /// A command that was to be run.
+    /// Returns the error for a command that could not be started.
     pub(super) fn not_started(program: &OsStr, error: &std::io::Error) -> Self {
         let code = if error.kind() == std::io::ErrorKind::NotFound { NO_COMMAND } else { NOT_EXECUTABLE };
         Self::new(code, format!("{}: {error}", program.display()))
@@ -77,7 +78,7 @@ impl CliError {
         Self::Said { error: Box::new(self), message }
     }
 
-    /// What goes behind `error:`.
+    /// Returns the text to print after `error:`.
     pub(super) fn message(&self) -> String {
         match self {
             Self::Client(client::Error::Refused(problem)) => {
@@ -92,7 +93,7 @@ impl CliError {
         Self::Advised { error: Box::new(self), hint }
     }
 
-    /// For what is written to standard output.
+    /// Converts an error from writing to standard output.
     pub(super) fn output(error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => Self::PipeClosed,
@@ -145,7 +146,7 @@ impl CliError {
         }
     }
 
-    /// The problem document, or one in its likeness for failures that no member told us of.
+    /// Returns the member's problem document, or builds one in the same format for other failures.
     pub(super) fn document(&self) -> String {
         if let Self::Advised { error, .. } | Self::Said { error, .. } = self {
             return error.document();
@@ -193,7 +194,7 @@ fn problem_applied(error: &client::Error) -> &'static str {
     }
 }
 
-/// The exit code that is as good as a command's end, as shells tell it.
+/// Converts a command's exit status into an exit code, as shells do.
 pub(super) fn code_of(status: ExitStatus) -> u8 {
     let signalled = status.signal().map(|signal| i32::from(SIGNALLED) + signal);
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)

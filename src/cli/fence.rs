@@ -1,4 +1,5 @@
-//! The claims that a write demands: `--fence`, or `TENURE_FENCE`, which `lock`, `sem` and `elect` set for their command.
+//! The claims that a write requires, from `--fence` or `TENURE_FENCE`. `lock`, `sem` and `elect` set that variable for
+//! their command.
 
 use crate::client::Request;
 use clap::Args;

@@ -1,31 +1,31 @@
-//! An instance of a service: what it is called, where it is, and how both stand in the store, as `services/NAME/INSTANCE`
-//! with a JSON value.
+//! A service instance: its name and address, and how they are stored, as the key `services/NAME/INSTANCE` with a JSON
+//! value.
 //!
-//! Invariant: names and addresses are plain words, whoever wrote them: they end no line, no string and no directive of the
-//! configuration files that templates make of them.
+//! Invariant: names and addresses are plain words, whoever wrote them. They cannot end a line, a string or a directive
+//! in the configuration files that templates render from them.
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::str::FromStr;
 
-/// Below which all services are.
+/// The key prefix of all services.
 pub(super) const SERVICES: &str = "services/";
 const NAME_BYTES_MAX: usize = 200;
 
-/// Text that means nothing but itself in a configuration file.
+/// Checks that the text has no characters with a special meaning in a configuration file.
 pub(super) fn is_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-._~:/?[]@+,=%&".contains(c))
 }
 
 fn is_name(text: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
-    // A path of dots leads elsewhere.
+    // `.` and `..` have a special meaning in paths.
     !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.chars().all(plain) && text != "." && text != ".."
 }
 
 const NAMES: &str = "letters, digits and -._:";
 
-/// `web/1`: a service, and which of its instances.
+/// A service name and an instance name, such as `web/1`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Name {
     pub(super) service: String,
@@ -33,7 +33,7 @@ pub(super) struct Name {
 }
 
 impl Name {
-    /// The name of a service alone, as it is typed: `web` or `web/`.
+    /// Parses a service name without an instance: `web` or `web/`.
     pub(super) fn service(text: &str) -> Result<String, String> {
         let name = text.strip_suffix('/').unwrap_or(text);
         if is_name(name) { Ok(name.to_owned()) } else { Err(format!("a service is called by {NAMES}, such as web")) }
@@ -67,15 +67,15 @@ impl std::fmt::Display for Name {
     }
 }
 
-/// `[SCHEME://]HOST:PORT[/PATH]`; http and https have a port of their own.
+/// An address of the form `[SCHEME://]HOST:PORT[/PATH]`. For http and https the port is optional.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address {
     text: String,
     pub(super) scheme: Option<String>,
-    /// One of IPv6 in brackets.
+    /// The host. An IPv6 address includes its brackets.
     pub(super) host: String,
     pub(super) port: u16,
-    /// From the slash on, with the query.
+    /// The path with its leading slash, and the query.
     pub(super) path: String,
 }
 
@@ -92,7 +92,7 @@ impl FromStr for Address {
         };
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let (host, port) = match authority.rsplit_once(':') {
-            // A colon within brackets is one of the host's.
+            // A colon within brackets is part of the host.
             Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
             _ => (authority, None),
         };
@@ -126,7 +126,7 @@ impl std::fmt::Display for Address {
     }
 }
 
-/// One that is registered.
+/// A registered instance.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Instance {
     pub(super) name: String,
@@ -144,7 +144,7 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    /// What `tenure register` stores.
+    /// Builds the JSON value that `tenure register` stores.
     pub(super) fn value(address: Option<&Address>, node: &str, meta: &[(String, String)]) -> String {
         let mut value = Map::new();
         value.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
@@ -156,7 +156,7 @@ impl Instance {
         Value::Object(value).to_string()
     }
 
-    /// Others may write there, too: a bare address will do.
+    /// Parses a stored entry. Other programs may write these keys too, so a bare address is also accepted.
     pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Self, String> {
         let name = Name::of_key(key).ok_or(format!("its name is not NAME/INSTANCE, each of {NAMES}"))?;
         let text = std::str::from_utf8(value).map_err(|_| "its value is no text".to_owned())?.trim();

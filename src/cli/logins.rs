@@ -1,9 +1,9 @@
-//! The tokens that `tenure login` keeps, in `~/.config/tenure/logins.json`, each for the endpoint
-//! and the namespace that gave it.
+//! The tokens that `tenure login` stores in `~/.config/tenure/logins.json`, each for the endpoint and namespace that
+//! issued it.
 //!
-//! Invariants: the file is for its owner alone, and whole at any time; a token goes to no other endpoint,
-//! and none of a namespace's to the default one. One of an
-//! identity provider is renewed before its end, by one process at a time, since what renews it may count only once.
+//! Invariants: only its owner can read the file, and it is always complete. A token is never sent to another endpoint,
+//! and a namespace's token never to the default namespace. An identity provider's token is renewed before it expires,
+//! by one process at a time, because a refresh token may be valid only once.
 
 use super::context::directory;
 use super::exit::CliError;
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 type Logins = BTreeMap<String, Login>;
 
-/// What a login is for.
+/// The endpoints and namespace that a login applies to.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct For<'a> {
     pub(super) endpoints: &'a [Endpoint],
@@ -28,7 +28,7 @@ pub(super) struct For<'a> {
 }
 
 impl For<'_> {
-    /// Under what it is kept. No URL has a blank.
+    /// Returns the login's keys in the file. A space is a safe separator, since URLs contain none.
     fn keys(self) -> impl Iterator<Item = String> {
         let namespace = self.namespace.filter(|name| *name != "default");
         self.endpoints.iter().map(move |endpoint| match namespace {
@@ -38,15 +38,15 @@ impl For<'_> {
     }
 }
 
-/// A token with less time left is renewed.
+/// A token is renewed when it has fewer seconds left than this.
 const RENEWED_BELOW_S: u64 = 30;
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Login {
-    /// Of the store itself.
+    /// A token issued by the cluster itself.
     Token(String),
-    /// Of an identity provider.
+    /// A token issued by an identity provider.
     Issued { token: String, refresh_token: Option<String>, issuer: String, client_id: String },
 }
 
@@ -57,13 +57,13 @@ impl Login {
         }
     }
 
-    /// And can be renewed.
+    /// Checks whether the token is about to expire and can be renewed.
     fn ends_soon(&self) -> bool {
         let now = SystemClock::new().wall_ms() / 1000;
         matches!(self, Self::Issued { token, refresh_token: Some(_), .. } if oidc::end_of(token).is_some_and(|end| end < now + RENEWED_BELOW_S))
     }
 
-    /// As it is, unless its time is nearly over and the provider gives another.
+    /// Renews the login at its provider if it is about to expire. Otherwise returns it unchanged.
     async fn renewed(self) -> Result<Self, CliError> {
         match &self {
             Self::Issued { refresh_token: Some(refresh), issuer, client_id, .. } if self.ends_soon() => {
@@ -97,14 +97,14 @@ fn load(path: &Path) -> Result<Logins, CliError> {
     }
 }
 
-/// The login for these endpoints, if all of them have the same.
+/// Returns the login for these endpoints, if they all have the same one.
 fn common(logins: &Logins, of: For<'_>) -> Option<Login> {
     let mut found = of.keys().map(|key| logins.get(&key));
     let first = found.next()??;
     found.all(|other| other == Some(first)).then(|| first.clone())
 }
 
-/// In a namespace, whoever has no login there is who they are in the cluster.
+/// Returns the stored credentials, renewed if necessary. A namespace without a login falls back to the cluster's.
 pub(super) fn of(wanted: For<'_>) -> Result<Credentials, CliError> {
     let Some(path) = path() else { return Ok(Credentials::default()) };
     let (logins, of_cluster) = (load(&path)?, For { namespace: None, ..wanted });
@@ -114,7 +114,7 @@ pub(super) fn of(wanted: For<'_>) -> Result<Credentials, CliError> {
     Ok(Credentials::token(login.token())?)
 }
 
-/// The namespaces that have a login for these endpoints.
+/// Returns the namespaces that have a login for these endpoints.
 pub(super) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
     let logins = path().and_then(|path| load(&path).ok()).unwrap_or_default();
     let is_here = |url: &str| endpoints.first().is_some_and(|endpoint| endpoint.base() == url);
@@ -126,7 +126,7 @@ pub(super) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
         .collect()
 }
 
-/// Whoever else renews it is waited for: what the file has then may be new.
+/// Renews a login under a file lock. It reads the file again first, since another process may have just renewed it.
 fn renewed(path: &Path, of: For<'_>) -> Result<Login, CliError> {
     let lock = File::options().write(true).create(true).truncate(false).mode(0o600).open(path.with_extension("lock"));
     let lock = lock.map_err(|error| wrong(path, &error))?;
@@ -139,13 +139,13 @@ fn renewed(path: &Path, of: For<'_>) -> Result<Login, CliError> {
     Ok(renewed)
 }
 
-/// Keeps a login for these endpoints, or forgets theirs.
+/// Stores a login for these endpoints, or with `None` removes it.
 pub(super) fn keep(of: For<'_>, login: Option<&Login>) -> Result<(), CliError> {
     let Some(path) = path() else {
         return Err(CliError::Usage("neither HOME nor XDG_CONFIG_HOME says where to keep the token".to_owned()));
     };
     let mut logins = load(&path)?;
-    // Whoever has none in the namespace had the cluster's.
+    // Without a login in the namespace, the cluster's was in use, so remove that one.
     let of = if login.is_none() && common(&logins, of).is_none() { For { namespace: None, ..of } } else { of };
     for key in of.keys() {
         match login {

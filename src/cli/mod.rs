@@ -1,9 +1,8 @@
 //! The command line (rank 7): `tenure serve` and the client commands.
 //!
-//! Invariants: data goes to stdout, everything else to stderr; every outcome has the exit code that
-//! `exit` lists; what takes a key takes its bytes verbatim; a client command is a `client::Request`
-//! that is either sent or printed as a `curl` line. It must not know the machine, storage or Raft.
-//! Together with the server's keys the only home of clap.
+//! Invariants: data goes to stdout, everything else to stderr. Every outcome has the exit code that `exit` lists. Keys
+//! in arguments are taken byte for byte. A client command is a `client::Request` that is either sent or printed as a
+//! `curl` line. This module must not know the state machine, storage or Raft. It is the only module that uses clap.
 
 mod advice;
 mod args;
@@ -38,7 +37,7 @@ use runtime::block_on;
 use session::Session;
 use std::process::ExitCode;
 
-/// Parses the process's arguments, runs the command and answers its exit code.
+/// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]
 pub fn run() -> ExitCode {
     if let Some(arguments) = guard::arguments() {
@@ -54,7 +53,7 @@ pub fn run() -> ExitCode {
     let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
-            // A terminal that is gone cannot be told so.
+            // If printing fails, there is nowhere to report that.
             error.print().ok();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(exit::USAGE));
         }
@@ -105,7 +104,7 @@ fn dispatch(cli: Cli) -> Result<(), CliError> {
     }
 }
 
-/// The commands that speak to a member.
+/// Runs a command that talks to a member.
 async fn talk(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
     let outcome = match command {
         Command::Get(get) => commands::read::get(&mut session, &get).await,

@@ -188,7 +188,7 @@ impl Out {
 
 impl Drop for Out {
     fn drop(&mut self) {
-        // `flush` has reported what there was to report.
+        // Errors are reported by the explicit call to `flush`.
         self.stdout.flush().ok();
     }
 }

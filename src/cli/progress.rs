@@ -1,4 +1,4 @@
-//! How far a transfer is: a bar on a terminal, else a line every few seconds. Always on stderr.
+//! Shows the progress of a transfer on stderr: as a bar on a terminal, or else as a line every few seconds.
 
 use super::session::note;
 use crate::env::{Clock, SystemClock};
@@ -16,12 +16,12 @@ pub(super) struct Progress {
     label: &'static str,
     done: u64,
     total: Option<u64>,
-    /// What is counted, if it is not bytes.
+    /// The unit being counted, or `None` for bytes.
     unit: Option<&'static str>,
 }
 
 impl Progress {
-    /// Of things that are counted, such as `keys`.
+    /// Creates a progress display that counts items, such as `keys`.
     pub(super) fn of(label: &'static str, unit: &'static str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("{prefix} {bar:30} {human_pos}/{human_len} {per_sec} {eta} left");

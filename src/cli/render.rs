@@ -1,7 +1,7 @@
-//! Entries as files that other programs read: shell variables, YAML, Java properties.
+//! Renders entries in formats that other programs read: shell variables, YAML and Java properties.
 //!
-//! Names are relative to the prefix that was asked for. What such a file cannot hold is refused, never
-//! bent: two keys that would get one name, a value that is no text.
+//! Names are relative to the requested prefix. Anything that a format cannot represent is an error and is never altered
+//! to fit: two keys that would get the same name, or a value that is not text.
 
 use super::exit::CliError;
 use super::output::shown;
@@ -10,20 +10,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::collections::BTreeMap;
 
-/// YAML takes longer names only after `?`.
+/// YAML accepts longer names only as explicit keys, after `?`.
 const YAML_NAME_CHARS_MAX: usize = 1024;
 
 /// Key and value, byte for byte.
 pub(super) type Pair = (Vec<u8>, Vec<u8>);
 
-/// `DB_HOST='db 1'` lines, safe to `source`.
+/// Renders `DB_HOST='db 1'` lines that are safe to `source`.
 pub(super) fn env(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     render(pairs, prefix, env_name, |name, value| {
         if value.contains('\0') { None } else { Some(format!("{name}={}\n", quote(value.as_bytes()))) }
     })
 }
 
-/// `db.host=db 1` lines.
+/// Renders `db.host=db 1` lines.
 pub(super) fn properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     let name = |key: &str| Some(key.replace('/', "."));
     render(pairs, prefix, name, |name, value| {
@@ -31,7 +31,7 @@ pub(super) fn properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliErr
     })
 }
 
-/// A flat map; every name and text is a JSON string, which YAML reads as its own.
+/// Renders a flat YAML map. Names and text values are JSON strings, which are valid YAML.
 pub(super) fn yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     let mut text = String::new();
     for (key, value) in pairs {
@@ -52,7 +52,7 @@ pub(super) fn yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     Ok(text)
 }
 
-/// YAML takes some characters only escaped that JSON takes as they are, or reads them as the end of a line.
+/// Quotes a string as JSON, and also escapes the characters that YAML forbids or reads as line breaks.
 fn json_string(text: &str) -> String {
     let mut escaped = String::new();
     for c in serde_json::Value::from(text).to_string().chars() {
@@ -108,7 +108,7 @@ fn env_name(key: &str) -> Option<String> {
     }
 }
 
-/// As `java.util.Properties` reads it back: ISO 8859-1 with `\uXXXX` for the rest.
+/// Escapes text for `java.util.Properties`, which reads ISO 8859-1 with `\uXXXX` for other characters.
 fn property_escaped(text: &str, is_name: bool) -> String {
     let mut escaped = String::new();
     for (index, c) in text.chars().enumerate() {

@@ -1,4 +1,4 @@
-//! The server's flags, made from the one list of its settings.
+//! The server's flags, generated from the single list of its settings.
 
 use crate::node::config::{Config, ConfigError, KEYS, Layers, env_name, etcd_flags};
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
@@ -7,16 +7,16 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
 const CONFIG: &str = "config";
-/// Between `dev` and its members, so it is in nobody's help.
+/// A hidden flag that `dev` passes to its members.
 pub(super) const END_WITH: &str = "end-with";
-/// Named like a setting, but it says where settings are.
+/// This variable is named like a setting, but it gives the path of the settings file.
 const CONFIG_VARIABLE: &str = "TENURE_CONFIG";
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct ServerFlags {
     file: Option<PathBuf>,
     values: BTreeMap<String, String>,
-    /// The process that this one ends with.
+    /// The id of the parent process that this one must exit with.
     end_with: Option<u32>,
 }
 
@@ -25,7 +25,7 @@ impl ServerFlags {
         self.end_with
     }
 
-    /// Flags over this process's environment over the file over the defaults.
+    /// Builds the configuration. Flags take precedence, then the environment, then the file, then the defaults.
     pub(super) fn layered(self) -> Result<Config, ConfigError> {
         let env = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -33,13 +33,13 @@ impl ServerFlags {
         Config::layer(Layers::gather(self.values, env, self.file.as_deref())?)
     }
 
-    /// Only this file over the defaults.
+    /// Builds the configuration from this file and the defaults alone.
     pub(super) fn only_file(file: &std::path::Path) -> Result<Config, ConfigError> {
         Config::layer(Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(file))?)
     }
 }
 
-/// What starts etcd gives flags one dash, or two.
+/// Rewrites the server's `-flag` arguments to `--flag`, because scripts that start etcd use either form.
 pub(super) fn two_dashes(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = arguments.collect();
     if arguments.get(1).is_none_or(|command| command != "serve" && command != CONFIG) {
@@ -90,7 +90,7 @@ impl clap::Args for ServerFlags {
             .value_parser(clap::value_parser!(PathBuf))
             .help("TOML file with settings [default: /etc/tenure/tenure.toml if there is one]");
         let end_with = Arg::new(END_WITH).long(END_WITH).hide(true).value_parser(clap::value_parser!(u32));
-        // What starts etcd starts this; people who begin here need not know those names.
+        // Accept etcd's flags, so that its start scripts work. They are hidden because new users do not need them.
         let command = etcd_flags().fold(command.arg(file).arg(end_with), |command, name| {
             let arg = Arg::new(name).long(name).hide(true).num_args(0..=1).default_missing_value("true");
             command.arg(arg.overrides_with(name))
@@ -101,12 +101,12 @@ impl clap::Args for ServerFlags {
             let help = format!("{}{default} [env: {}]{reload}", key.help, env_name(key.name));
             let arg = Arg::new(key.name).long(key.name).value_name(key.value_name).help(help);
             command.arg(match key.value_name {
-                // A list may also be given one by one.
+                // A list may also be given by repeating the flag.
                 "URL,…" => arg.action(clap::ArgAction::Append),
                 "true|false" => {
                     arg.num_args(0..=1).require_equals(true).default_missing_value("true").overrides_with(key.name)
                 }
-                // The last counts.
+                // If the flag is repeated, the last value wins.
                 _ => arg.overrides_with(key.name),
             })
         })

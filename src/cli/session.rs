@@ -1,4 +1,4 @@
-//! What a client command works with: the client, the output, and the options that hold for both.
+//! The state of a client command: the client, the output, and the options that apply to both.
 
 use super::args::{Global, ReadFrom, Retry};
 use super::context;
@@ -23,17 +23,17 @@ pub(super) struct Session {
     pub(super) mode: Mode,
     curl: bool,
     verbose: bool,
-    /// For lines of curl.
+    /// The TLS files, for printing curl lines.
     files: ClientFiles,
 }
 
 impl Session {
-    /// Flag > environment > context > default.
+    /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
     pub(super) fn open(global: &Global) -> Result<Self, CliError> {
         Self::begin(global, None)
     }
 
-    /// Whatever the flags say of who asks.
+    /// Opens a session with these credentials, ignoring any that the options give.
     pub(super) fn open_as(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
         Self::begin(global, Some(credentials))
     }
@@ -83,12 +83,12 @@ impl Session {
         })
     }
 
-    /// What a login here is for.
+    /// Returns the endpoints and namespace under which this session's login is stored.
     pub(super) fn login_place(&self) -> logins::For<'_> {
         logins::For { endpoints: self.client.endpoints(), namespace: self.client.namespace() }
     }
 
-    /// With `--curl`: prints the line, and there is nothing left to do.
+    /// With `--curl`, prints the request as a curl line and returns true. The caller then has nothing left to do.
     pub(super) fn prints_curl(&mut self, request: &Request) -> Result<bool, CliError> {
         if self.curl {
             let base = self.client.endpoints()[0].base();
@@ -102,12 +102,12 @@ impl Session {
         self.curl
     }
 
-    /// How to start a command that goes to the same namespace.
+    /// Returns the start of a command line that targets the same namespace.
     pub(super) fn command_prefix(&self) -> String {
         self.client.namespace().map_or_else(|| "tenure".to_owned(), |name| format!("tenure --ns {name}"))
     }
 
-    /// Refuses `--curl` where no single line would do.
+    /// Rejects `--curl` for a command that needs more than one request.
     pub(super) fn no_curl(&self, what: &str) -> Result<(), CliError> {
         if self.curl {
             Err(CliError::Usage(format!("{what} is more than one request; --curl cannot print it")))
@@ -149,7 +149,7 @@ impl Session {
         Ok(self.client.open(request).await?)
     }
 
-    /// Ends the command: everything written reaches its reader, and `--verbose` tells what was tried.
+    /// Finishes the command: flushes the output and, with `--verbose`, lists the attempts.
     pub(super) fn close(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
         let outcome = outcome.and_then(|()| self.out.flush());
         if self.verbose {
@@ -161,7 +161,7 @@ impl Session {
         outcome.map_err(|error| self.advise_on_namespace(error))
     }
 
-    /// A login in a namespace counts only together with `--ns`.
+    /// Adds a hint to a denial if the user is logged in to a namespace, since that login applies only with `--ns`.
     fn advise_on_namespace(&self, error: CliError) -> CliError {
         if error.exit_code() != DENIED || !self.client.credentials().is_nobody() {
             return error;
@@ -175,12 +175,12 @@ impl Session {
     }
 }
 
-/// A line on stderr. That it may be lost changes nothing.
+/// Prints a line on stderr, ignoring write errors.
 pub(super) fn note(text: &str) {
     writeln!(std::io::stderr(), "{}", laid_out(text)).ok();
 }
 
-/// The options that every read shares.
+/// Adds the options that all reads share to the request.
 pub(super) fn reading(request: Request, read: &ReadFrom) -> Request {
     let request = request.maybe("revision", read.rev.as_ref());
     if read.stale { request.with("consistency", "stale") } else { request }

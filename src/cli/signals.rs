@@ -43,7 +43,7 @@ impl Signals {
         Ok(Self { streams: streams.map_err(|error| CliError::io(context, &error))? })
     }
 
-    /// Cancel safe.
+    /// Waits for the next signal. Cancel safe.
     pub(super) async fn next(&mut self) -> Signal {
         let waits = self.streams.iter_mut().map(|(stream, sent)| {
             let sent = *sent;
@@ -58,12 +58,12 @@ impl Signals {
     }
 }
 
-/// A terminal sends what is typed there to the command itself as well.
+/// Checks whether the signal may have been typed at the terminal, which then sends it to the command as well.
 pub(super) fn typed(signal: Signal) -> bool {
     (signal == Signal::INT || signal == Signal::QUIT) && std::io::stdin().is_terminal()
 }
 
-/// The exit code of a process that this signal ended, as shells report it.
+/// Returns the exit code of a process that this signal killed, as shells report it.
 pub(super) fn exit_code(signal: Signal) -> u8 {
     SIGNALLED + u8::try_from(signal.as_raw()).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Times as people type them, and revisions, as the API takes them.
+//! Parses revisions and informally written times into the form that the API takes.
 
 use crate::env::{Clock as _, SystemClock};
 use crate::node::config::parse;
@@ -8,7 +8,7 @@ use jiff::{Timestamp, Zoned};
 
 const EXPECTED: &str = "expected a revision, or a time such as 2h (ago), 'yesterday 9:00' or 2026-12-17T09:00Z";
 
-/// A revision's number, or a time in RFC 3339.
+/// A revision number, or a time in RFC 3339.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct When(String);
 
@@ -19,7 +19,7 @@ impl When {
         resolve(text.trim(), &now.to_zoned(TimeZone::system())).map(Self)
     }
 
-    /// The revision, if that is what was typed.
+    /// Returns the revision, or `None` if the user typed a time.
     pub(super) fn revision(&self) -> Option<i64> {
         self.0.parse().ok()
     }
@@ -39,7 +39,7 @@ fn resolve(text: &str, now: &Zoned) -> Result<String, String> {
         at
     } else {
         let age = parse::duration(text.strip_suffix("ago").unwrap_or(text)).map_err(|error| {
-            // It says what `5M` may be.
+            // Keep the more specific errors, such as the one that explains the ambiguity of `5M`.
             if error.starts_with("expected") { EXPECTED.to_owned() } else { error }
         })?;
         now.timestamp().checked_sub(age).map_err(|_| EXPECTED.to_owned())?
@@ -47,7 +47,7 @@ fn resolve(text: &str, now: &Zoned) -> Result<String, String> {
     Ok(format!("{at:.3}"))
 }
 
-/// What names a moment itself: in local time, unless it says otherwise.
+/// Parses an absolute time. It is in the local time zone unless it has an offset.
 fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at);
@@ -56,7 +56,7 @@ fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
     let (day, time) = text.split_once([' ', 'T']).unwrap_or((text, ""));
     let time = time.trim().strip_prefix("at ").unwrap_or(time.trim());
     if let Some(time) = clock(day).filter(|_| time.is_empty()) {
-        // The last time that it was so late.
+        // A time of day means its most recent occurrence.
         let today = now.date().to_datetime(time).to_zoned(zone.clone()).ok()?;
         let last = if today > *now {
             now.date().yesterday().ok()?.to_datetime(time).to_zoned(zone.clone()).ok()?
@@ -70,7 +70,7 @@ fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
     Some(at.to_zoned(zone.clone()).ok()?.timestamp())
 }
 
-/// `9:00`, `09:00:30`.
+/// Parses a time of day, such as `9:00` or `09:00:30`.
 fn clock(text: &str) -> Option<Time> {
     let mut parts = text.split(':').map(|part| part.parse::<i8>().ok().filter(|_| part.len() <= 2));
     let (hour, minute) = (parts.next()??, parts.next()??);
@@ -93,7 +93,7 @@ fn date(text: &str, today: Date) -> Option<Date> {
         "today" => Some(today),
         "yesterday" => today.yesterday().ok(),
         _ => match weekdays.iter().find(|(name, _)| *name == text) {
-            // The last one before today.
+            // A weekday means its last occurrence before today.
             Some((_, weekday)) => today.nth_weekday(-1, *weekday).ok(),
             None => text.parse().ok(),
         },

@@ -52,7 +52,7 @@ pub(in crate::cli) struct Global {
         value_name = "TOKEN",
         env = "TENURE_TOKEN",
         hide_env_values = true,
-        // One in 64 begins with a hyphen.
+        // One token in 64 begins with a hyphen.
         allow_hyphen_values = true
     )]
     pub(in crate::cli) token: Option<Secret>,

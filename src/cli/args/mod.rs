@@ -63,7 +63,7 @@ impl Cli {
     /// The definition with the options of the client hidden where they mean nothing.
     pub(super) fn definition() -> clap::Command {
         let mut definition = Self::command();
-        // Global options reach the commands only when the definition is built.
+        // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
         definition = without_empty(definition);
         OFFLINE.into_iter().fold(definition, |definition, name| {
@@ -78,7 +78,7 @@ impl Cli {
 /// An empty variable is an unset one, as Compose files pass on what is not there.
 fn without_empty(command: clap::Command) -> clap::Command {
     let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
-    // There is no variable without a name.
+    // No variable has an empty name, so this detaches the argument from the environment.
     let command = command.mut_args(|arg| if is_empty(&arg) { arg.env("").hide_env(true) } else { arg });
     command.mut_subcommands(without_empty)
 }

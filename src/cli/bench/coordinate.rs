@@ -1,6 +1,6 @@
-//! `bench lock`, `bench lease` and `bench replay`: what coordination costs. Contenders for one lock, each with its
-//! own lease, who hand it on at once; keep-alives; leases that all run out in the same moment while others go on
-//! writing; and one reader of what is long written.
+//! `bench lock`, `bench lease` and `bench replay`: the cost of coordination. They measure lock hand-over between
+//! contenders that each have a lease and release at once; keep-alives; writes while many leases expire at the same
+//! moment; and one watch that replays history.
 
 use super::cost;
 use super::grpc;
@@ -18,13 +18,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// How often it is looked whether the leases are gone.
+/// Interval for polling whether the leases have expired.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// The bystanders write this often each.
+/// Interval between the writes of each bystander.
 const BYSTANDER_EVERY: Duration = Duration::from_millis(10);
 const GONE_MAX: Duration = Duration::from_secs(120);
 
-/// A connection, and who asks on it.
+/// A connection and the authorization headers to send on it.
 #[derive(Debug)]
 struct Line {
     wire: Wire,
@@ -53,7 +53,7 @@ async fn must(line: &mut Line, method: &str, target: &str, body: &str) -> io::Re
     Err(io::Error::other(format!("{method} {target} was answered {status}: {}", told.trim_end())))
 }
 
-/// Endpoints in turn.
+/// Returns `count` endpoints, chosen round-robin.
 fn endpoints(session: &Session, count: u64) -> Vec<Endpoint> {
     let all = session.client.endpoints();
     (0..count).zip(all.iter().cycle()).map(|(_, endpoint)| endpoint.clone()).collect()
@@ -76,7 +76,7 @@ pub(super) async fn lock(args: &BenchLock, session: &mut Session) -> Result<(), 
             must(&mut wire, "POST", &format!("/v1/leases?ttl=10m&id={lease:x}"), "").await?;
             while tally.clock.monotonic().saturating_sub(began) < args.duration {
                 must(&mut wire, "POST", &format!("/v1/locks/{}?wait=60s&lease={lease:x}", args.name), "").await?;
-                // Nobody else holds: what is read was written by the holder before.
+                // We hold the lock, so this timestamp was stored by the previous holder.
                 let released = released_us.load(Ordering::SeqCst);
                 if released > 0 {
                     tally.note(tally.now_us().saturating_sub(released));
@@ -145,7 +145,7 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
     tally.report("keep-alive", took, &before, &after).tell(session)
 }
 
-/// Keys whose TTLs all end at one moment, and writers who must not notice.
+/// Writes keys that all expire at the same moment, and measures how that affects other writers.
 async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> Result<(), CliError> {
     let tally = Tally::new()?;
     let prefix = "bench-expire/";
@@ -209,7 +209,7 @@ async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> R
     report.tell(session)
 }
 
-/// Returns once no key begins so.
+/// Polls until no key with this prefix is left.
 async fn look(session: &Session, prefix: &str, clock: &SystemClock, until: Duration) -> io::Result<()> {
     let mut wire = Line::open(&session.client.endpoints()[0], session.client.credentials()).await?;
     let target = format!("/v1/kv?prefix={prefix}&count_only");
@@ -223,7 +223,7 @@ async fn look(session: &Session, prefix: &str, clock: &SystemClock, until: Durat
     Err(io::Error::other("the leases did not end"))
 }
 
-/// Writes so many revisions, and reads them on one stream.
+/// Writes the requested number of revisions, then measures reading them on one watch stream.
 pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<(), CliError> {
     if args.grpc {
         return grpc::replay(args, session).await;
@@ -231,7 +231,7 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
     let tally = Tally::new()?;
     let value = "x".repeat(usize::try_from(args.value_size).unwrap_or(0));
     let prefix = format!("bench-replay/{:x}/", SystemEntropy.next_u64());
-    // What was written before is not part of it, and may be compacted.
+    // Earlier revisions are not part of the run, and may have been compacted.
     let stood = newest(&session.client).await.map_err(lost)?;
     let next = AtomicU64::new(0);
     let credentials = session.client.credentials();
@@ -257,7 +257,7 @@ pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<
     tally.report("replayed event", took, &before, &after).tell(session)
 }
 
-/// The newest revision of the store.
+/// Returns the store's current revision.
 async fn newest(client: &Client) -> io::Result<u64> {
     let mut line = Line::open(&client.endpoints()[0], client.credentials()).await?;
     let told = must(&mut line, "GET", "/v1/kv?prefix=bench-replay/&count_only", "").await?;
@@ -272,7 +272,7 @@ async fn read(client: &Client, prefix: &str, after: u64, events: u64) -> io::Res
     stream.flush().await?;
     let mut buffer = vec![0; 256 << 10];
     let mut seen = 0;
-    // A line ends with a brace; neither heads nor the frames of chunks do.
+    // Count the lines that end with a brace. HTTP headers and chunk framing never do.
     let mut last = 0;
     while seen < events {
         let count = stream.read(&mut buffer).await?;

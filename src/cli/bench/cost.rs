@@ -1,4 +1,4 @@
-//! What the run cost: the members' processor time and memory from their metrics, and our own.
+//! The resource use of a run: the members' CPU time and memory, from their metrics, and our own CPU time.
 
 use crate::client::{Client, Method, Request};
 
@@ -7,7 +7,7 @@ const TICKS_PER_S: f64 = 100.0;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sample {
-    /// Summed over the members; `None` if one did not tell.
+    /// CPU time summed over the members. `None` if any member did not report it.
     pub(super) server_cpu_s: Option<f64>,
     pub(super) server_rss_bytes: Option<f64>,
     pub(super) own_cpu_s: Option<f64>,
@@ -26,7 +26,7 @@ pub(super) async fn sample(client: &Client) -> Sample {
     Sample { server_cpu_s: cpu, server_rss_bytes: rss, own_cpu_s: own_cpu() }
 }
 
-/// A metric without labels in Prometheus text.
+/// Returns the value of an unlabelled metric from Prometheus text.
 fn metric(text: &str, name: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.split(' ').next()?.parse().ok())
 }
@@ -35,7 +35,8 @@ fn own_cpu() -> Option<f64> {
     cpu_of(&std::fs::read_to_string("/proc/self/stat").ok()?)
 }
 
-/// The program's name, in parentheses, may hold anything: fields count from its end.
+/// Returns user plus system CPU seconds from a `/proc/…/stat` line. The program name, in parentheses, may contain
+/// anything, so fields are counted from its end.
 fn cpu_of(stat: &str) -> Option<f64> {
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
     let user: f64 = fields.nth(11)?.parse().ok()?;

@@ -1,5 +1,5 @@
-//! What a load goes through: REST or etcd's JSON gateway, where each client has an HTTP/1.1 connection of its
-//! own; or etcd's gRPC, where clients share a few HTTP/2 connections, as in etcd's own `benchmark`.
+//! The API that a benchmark uses. With REST or etcd's JSON gateway, each client has its own HTTP/1.1 connection. With
+//! etcd's gRPC, clients share a few HTTP/2 connections, as in etcd's own `benchmark`.
 
 use super::keys::Keyspace;
 use super::request::{Ask, Requests};
@@ -12,9 +12,9 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::sync::Arc;
 
-/// Clients, if nothing else is said.
+/// Default number of clients.
 const CLIENTS: u64 = 64;
-/// HTTP/2 connections to each endpoint, if nothing else is said.
+/// Default number of HTTP/2 connections to each endpoint.
 const CONNECTIONS_EACH: u64 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,20 +24,20 @@ pub(super) enum Door {
     Grpc,
 }
 
-/// The door of a load, and how wide it is open.
+/// The API that a benchmark uses, and its number of connections and clients.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reach {
     pub(super) door: Door,
     pub(super) connections: u64,
-    /// Each with one request at a time.
+    /// Number of clients. Each has one request in flight at a time.
     pub(super) clients: u64,
 }
 
-/// Why there was no good answer.
+/// The reason why a request failed.
 #[derive(Debug)]
 pub(super) struct Missed {
     pub(super) why: String,
-    /// With its connection.
+    /// Whether the connection was lost.
     pub(super) lost: bool,
 }
 
@@ -63,7 +63,7 @@ impl Reach {
     }
 }
 
-/// HTTP/2 connections, a few to each endpoint.
+/// Returns the number of HTTP/2 connections to open: as requested, or by default a few per endpoint.
 pub(super) fn connections(asked: Option<u64>, endpoints: usize) -> u64 {
     asked.unwrap_or_else(|| CONNECTIONS_EACH * u64::try_from(endpoints).unwrap_or(1))
 }
@@ -78,7 +78,7 @@ impl Door {
     }
 }
 
-/// Connections that are dealt to the endpoints in turn.
+/// Opens `count` gRPC connections, spread round-robin over the endpoints.
 pub(super) async fn dial(endpoints: &[Endpoint], credentials: &Credentials, count: u64) -> Result<Vec<Etcd>, String> {
     let shown = || Login::Shown(credentials.clone());
     let dialled =
@@ -87,7 +87,7 @@ pub(super) async fn dial(endpoints: &[Endpoint], credentials: &Credentials, coun
     Ok(dialled.into_iter().map(|(etcd, _)| etcd).collect())
 }
 
-/// What one client speaks through.
+/// One client's connection, with the state it needs to build requests.
 pub(super) enum Link {
     Http { endpoint: Endpoint, requests: Box<Requests>, request: Vec<u8>, wire: Option<Wire> },
     Grpc { etcd: Box<Etcd>, keys: Arc<Keyspace>, value: Bytes },
@@ -98,7 +98,7 @@ impl Link {
         Self::Http { endpoint, requests: Box::new(requests), request: Vec::with_capacity(64 << 10), wire }
     }
 
-    /// Sends one request and reads its whole answer. After a connection was lost the next one has another.
+    /// Sends one request and reads the whole response. If the connection is lost, the next call reconnects.
     pub(super) async fn exchange(&mut self, ask: Ask<'_>) -> Result<(), Missed> {
         match self {
             Self::Http { endpoint, requests, request, wire } => {
@@ -151,7 +151,7 @@ async fn call(etcd: &Etcd, keys: &Keyspace, value: &Bytes, ask: Ask<'_>) -> Resu
         }
     };
     let found = etcd.read(span).await?;
-    // What answers with too little would look fast.
+    // A server that returns too few keys would look faster than it is.
     if found.count < wanted || usize::try_from(wanted).is_ok_and(|wanted| found.kvs < wanted) {
         return Err(Missed { why: format!("{} keys instead of {wanted}", found.kvs), lost: false });
     }

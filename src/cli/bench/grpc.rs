@@ -1,4 +1,4 @@
-//! `bench lock`, `lease` and `replay` through etcd's gRPC: the same runs as over REST, of a member or of an etcd.
+//! `bench lock`, `lease` and `replay` over etcd's gRPC: the same runs as over REST, against a member or an etcd.
 
 use super::cost;
 use super::door;
@@ -23,7 +23,7 @@ async fn dial(session: &Session, count: u64) -> Result<Vec<Etcd>, CliError> {
     door::dial(endpoints, credentials, count).await.map_err(lost)
 }
 
-/// The first of so many ids that nobody else has.
+/// Returns a random start for a range of lease ids, so that they do not collide with other leases.
 fn first_lease() -> i64 {
     i64::try_from(SystemEntropy.next_u64() >> 2).unwrap_or(1)
 }
@@ -46,7 +46,7 @@ pub(super) async fn lock(args: &BenchLock, session: &mut Session) -> Result<(), 
             etcd.grant(lease, LEASE_TTL_S).await?;
             while tally.clock.monotonic().saturating_sub(began) < args.duration {
                 let held = etcd.lock(name.clone(), lease).await?;
-                // Nobody else holds: what is read was written by the holder before.
+                // We hold the lock, so this timestamp was stored by the previous holder.
                 let released = released_us.load(Ordering::SeqCst);
                 if released > 0 {
                     tally.note(tally.now_us().saturating_sub(released));

@@ -1,4 +1,4 @@
-//! Which key an operation uses.
+//! Chooses the key for each benchmark operation.
 
 use crate::cli::exit::CliError;
 use crate::model::KeyRange;
@@ -6,9 +6,9 @@ use bytes::Bytes;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Keys in one request while the key space is filled.
+/// Number of keys per request while the key space is being filled.
 pub(super) const FILL_TXN_KEYS: u64 = 128;
-/// How many keys the history of `bench replay` has.
+/// Number of distinct keys that `bench replay` writes.
 pub(super) const REPLAY_KEYS: u64 = 1000;
 
 /// `count` keys of one length: a prefix and a number padded with zeros.
@@ -54,7 +54,7 @@ impl Keyspace {
         &self.prefix
     }
 
-    /// All keys.
+    /// Returns the range that covers all keys.
     pub(super) fn range(&self) -> KeyRange {
         KeyRange::prefix(self.prefix.clone())
     }
@@ -71,7 +71,7 @@ impl Keyspace {
     }
 }
 
-/// SplitMix64: a few instructions a number, and no quality beyond an even spread is needed here.
+/// A SplitMix64 generator. It takes a few instructions per number, and an even spread is all we need.
 #[derive(Debug, Clone)]
 pub(super) struct Rng(u64);
 

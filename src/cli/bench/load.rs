@@ -1,4 +1,4 @@
-//! The loop of one client, and a phase of all of them.
+//! Runs one phase of a benchmark: the request loop of each client, and the state that the clients share.
 
 use super::door::{self, Door, Link, Missed, Reach};
 use super::keys::{Keyspace, Rng};
@@ -37,7 +37,7 @@ pub(super) enum Mix {
         percent: u64,
         stale: bool,
     },
-    /// Each request reads so many keys that lie side by side.
+    /// Each request reads this many adjacent keys.
     Range {
         keys: u64,
         stale: bool,
@@ -63,7 +63,7 @@ impl From<&BenchLoop> for Mix {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Until {
     Elapsed(Duration),
-    /// Operations, each of one key.
+    /// Stop after this many single-key operations.
     Count(u64),
 }
 
@@ -76,7 +76,7 @@ pub(super) struct Phase {
 }
 
 impl Phase {
-    /// Writes every key of the key space once.
+    /// Returns a phase that writes every key of the key space once.
     pub(super) fn fill(key_space: u64, txn_keys: u64) -> Self {
         Self {
             mix: Mix::Txn { keys: txn_keys },
@@ -87,7 +87,7 @@ impl Phase {
     }
 }
 
-/// What holds for all phases of a run.
+/// The settings shared by all phases of a run.
 #[derive(Debug)]
 pub(super) struct Plan {
     endpoints: Vec<Endpoint>,
@@ -98,13 +98,13 @@ pub(super) struct Plan {
     seed: u64,
 }
 
-/// What came out of a phase.
+/// The results of a phase.
 #[derive(Debug)]
 pub(super) struct Tally {
     pub(super) requests: u64,
     pub(super) operations: u64,
     pub(super) elapsed: Duration,
-    /// Of whole requests that succeeded, in microseconds.
+    /// Latency of successful requests (not of single operations), in microseconds.
     pub(super) latency_us: Histogram<u64>,
     pub(super) errors: BTreeMap<String, u64>,
 }
@@ -129,7 +129,7 @@ impl Tally {
     }
 }
 
-/// What the connections of a phase share.
+/// State shared by the clients of a phase.
 #[derive(Debug)]
 struct Shared {
     clock: SystemClock,
@@ -158,7 +158,7 @@ impl Plan {
         })
     }
 
-    /// One for each client. What is measured are requests, not the handshakes of a burst of new connections.
+    /// Opens a link for each client up front, so that we measure requests and not a burst of handshakes.
     async fn links(&self) -> Result<Vec<Link>, CliError> {
         let clients = self.reach.clients;
         if self.reach.door == Door::Grpc {
@@ -174,7 +174,7 @@ impl Plan {
             return Ok((0..clients).zip(dialled.iter().cycle()).map(|(_, etcd)| link(etcd)).collect());
         }
         let lanes = || (0..clients).zip(self.endpoints.iter().cycle()).map(|(_, endpoint)| endpoint);
-        // One that fails is tried again, and counted, by its lane.
+        // If a connection fails here, its lane retries it and counts the error.
         let wires = join_all(lanes().map(Wire::open)).await;
         let link = |(endpoint, wire): (&Endpoint, std::io::Result<Wire>)| {
             let authorization = wire::authorization(&self.credentials);
@@ -228,14 +228,14 @@ impl Plan {
     }
 }
 
-/// Shows how far the phase is until its last connection has ended.
+/// Shows progress until the last client of the phase has finished.
 async fn watch(shared: &Shared, tasks: &TaskSet, label: &'static str, until: Until) {
     let bar = std::io::stderr().is_terminal().then(|| match until {
         Until::Elapsed(_) => ProgressBar::new_spinner(),
         Until::Count(count) => ProgressBar::new(count),
     });
     let mut last_line = Duration::ZERO;
-    // `stop` only asks and waits: the connections end by themselves.
+    // `stop` only signals and waits. The clients finish on their own.
     while !tasks.stop(PROGRESS_EVERY).await {
         let (now, done) = (shared.clock.monotonic(), shared.done.load(Ordering::Relaxed));
         let text = format!("{label}: {done} operations, {:.0}/s", per_second(done, now));
@@ -256,7 +256,7 @@ async fn watch(shared: &Shared, tasks: &TaskSet, label: &'static str, until: Unt
     }
 }
 
-/// What a client asks next; a transaction's keys are with the client.
+/// A client's next request. The keys of a transaction are in `Lane::in_txn`.
 enum Next {
     One(Ask<'static>),
     Txn,
@@ -282,7 +282,7 @@ impl Lane {
             if keys == 0 {
                 return;
             }
-            // With a rate, latency counts from when the request was due: a stall is not hidden.
+            // With a fixed rate, latency counts from when the request was due, so that stalls are not hidden.
             let due = self.due(turn);
             turn += 1;
             if let Some(due) = due {
@@ -309,7 +309,7 @@ impl Lane {
         }
     }
 
-    /// Operations for the next request; 0 when all are handed out.
+    /// Reserves operations for the next request and returns how many. Returns 0 when none are left.
     fn take(&self) -> u64 {
         let wanted = match self.phase.mix {
             Mix::Txn { keys } => keys,
@@ -320,7 +320,7 @@ impl Lane {
         before.unwrap_or(0).min(wanted)
     }
 
-    /// When this connection's request number `turn` should start, if there is a rate.
+    /// Returns when this client's request number `turn` should start, if there is a fixed rate.
     fn due(&self, turn: u64) -> Option<Duration> {
         let rate = u128::from(self.phase.rate?);
         let position = u128::from(turn) * u128::from(self.lanes) + u128::from(self.index);
@@ -334,7 +334,7 @@ impl Lane {
         }
     }
 
-    /// The next request, for up to `keys` operations.
+    /// Chooses the next request, with up to `keys` operations.
     fn next_ask(&mut self, keys: u64) -> Next {
         match self.phase.mix {
             Mix::Reads { percent, stale } if self.rng.next() % 100 < percent => {
@@ -342,13 +342,13 @@ impl Lane {
             }
             Mix::Put | Mix::Reads { .. } => Next::One(Ask::Put { key: self.next_key() }),
             Mix::Range { keys, stale } => {
-                // All of it lies within the key space.
+                // Keep the whole range within the key space.
                 let from = self.next_key() % self.keys.count().saturating_sub(keys).max(1);
                 Next::One(Ask::Range { from, limit: keys, stale })
             }
             Mix::Count { stale } => Next::One(Ask::Count { stale }),
             Mix::Txn { .. } => {
-                // A key may be written once in a transaction.
+                // A transaction may write each key only once.
                 self.in_txn.clear();
                 for _ in 0..keys {
                     let key = self.next_key();

@@ -1,10 +1,10 @@
-//! `bench`: a closed loop of clients against running members, or many watch streams (`watch`), or coordination (`lock`,
-//! `lease`, `replay`), with the server's own cost: through REST, or through etcd's doors, of a member or of an etcd.
+//! `bench`: measures running members with a closed loop of clients, with many watch streams (`watch`), or with
+//! coordination (`lock`, `lease`, `replay`), and reports the server's resource use. It speaks REST, or etcd's APIs to a
+//! member or an etcd.
 //!
-//! The load generator shares the machine with the server more often than not, so it must cost little:
-//! one task per client with one request at a time, on one thread unless told otherwise. Over HTTP/1.1 it
-//! has its own exchange, and no allocation per request; over gRPC many clients share a connection, so
-//! that frames travel together. It reports its own processor time too.
+//! The load generator usually shares a machine with the server, so it must be cheap: one task per client with one
+//! request in flight, on one thread by default. For HTTP/1.1 it has its own minimal client, which does not allocate per
+//! request. Over gRPC many clients share a connection, so that frames are batched. It also reports its own CPU time.
 
 mod coordinate;
 mod cost;
@@ -92,6 +92,6 @@ async fn measure(command: &BenchLoop, session: &mut Session) -> Result<(), CliEr
         Mode::Human => report.table(&mut session.out)?,
         _ => session.out.json(&report)?,
     }
-    // Numbers of a run that mostly failed are no numbers.
+    // The numbers are meaningless if no request succeeded.
     tally.expect_some()
 }

@@ -1,4 +1,4 @@
-//! What is told of a run.
+//! The report of a closed-loop benchmark run.
 
 use super::cost::Sample;
 use super::door::Reach;
@@ -15,7 +15,7 @@ pub(super) struct Report {
     operation: &'static str,
     door: &'static str,
     connections: u64,
-    /// Each with one request at a time.
+    /// Number of clients. Each has one request in flight at a time.
     clients: u64,
     key_bytes: u64,
     value_bytes: u64,
@@ -33,7 +33,7 @@ pub(super) struct Report {
     client: Cost,
 }
 
-/// Of whole requests.
+/// Latency of whole requests, not of single operations.
 #[derive(Debug, Serialize)]
 struct Latency {
     mean: f64,

@@ -1,6 +1,6 @@
-//! The requests of a load, in the words of REST or of etcd's JSON gateway, so that one loop measures both.
+//! Encodes benchmark requests for REST or for etcd's JSON gateway, so that one loop can measure both.
 //!
-//! Keys are plain text (`keys` sees to that), so nothing is escaped.
+//! Keys are plain text (`keys` ensures that), so nothing is escaped.
 
 use super::keys::Keyspace;
 use crate::client::etcd::range_end;
@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use std::io::Write as _;
 use std::sync::Arc;
 
-/// One operation, by the numbers of its keys.
+/// One request. Keys are given by their number in the key space.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Ask<'a> {
     Get {
@@ -19,37 +19,37 @@ pub(super) enum Ask<'a> {
     Put {
         key: u64,
     },
-    /// One transaction that puts all of these.
+    /// One transaction that puts all of these keys.
     Txn {
         keys: &'a [u64],
     },
-    /// So many keys from this one on.
+    /// Reads `limit` keys, starting at `from`.
     Range {
         from: u64,
         limit: u64,
         stale: bool,
     },
-    /// All keys of the key space.
+    /// Counts all keys of the key space.
     Count {
         stale: bool,
     },
 }
 
-/// Writes requests into buffers that are used again and again.
+/// Writes requests into reusable buffers.
 #[derive(Debug)]
 pub(super) struct Requests {
     etcd: bool,
     keys: Arc<Keyspace>,
-    /// As it stands in a body: the gateway's is base64.
+    /// The value as it appears in a body: base64 for the gateway.
     value: Arc<str>,
-    /// Of every request's head: the host, and who asks.
+    /// Header lines for every request: the host and the credentials.
     lines: String,
     body: Vec<u8>,
     plain: Vec<u8>,
     encoded: String,
 }
 
-/// The value as `Requests` wants it.
+/// Encodes the value as `Requests` expects it: base64 for the gateway, unchanged for REST.
 pub(super) fn value(etcd: bool, plain: String) -> Arc<str> {
     if etcd { BASE64_STANDARD.encode(plain).into() } else { plain.into() }
 }
@@ -98,7 +98,7 @@ impl Requests {
         request.extend_from_slice(self.value.as_bytes());
     }
 
-    /// One transaction that puts all of these.
+    /// Writes one transaction that puts all of these keys.
     fn txn(&mut self, request: &mut Vec<u8>, keys: &[u64]) {
         request.clear();
         self.body.clear();
@@ -121,7 +121,7 @@ impl Requests {
         self.post(request, if self.etcd { "/v3/kv/txn" } else { "/v1/txn" });
     }
 
-    /// So many keys from this one on.
+    /// Writes a request that reads `limit` keys, starting at `from`.
     fn range(&mut self, request: &mut Vec<u8>, from: u64, limit: u64, stale: bool) {
         request.clear();
         if self.etcd {
@@ -140,7 +140,7 @@ impl Requests {
         write!(request, " HTTP/1.1\r\n{}\r\n", self.lines).ok();
     }
 
-    /// How many keys there are.
+    /// Writes a request that counts the keys.
     fn count(&mut self, request: &mut Vec<u8>, stale: bool) {
         request.clear();
         if self.etcd {
@@ -158,7 +158,7 @@ impl Requests {
         write!(request, "{}\r\n", self.lines).ok();
     }
 
-    /// The key in base64, for a new body.
+    /// Clears the body and stores the key as base64 in `encoded`.
     fn encode(&mut self, key: u64) {
         self.body.clear();
         self.encode_only(key);

@@ -1,4 +1,4 @@
-//! What the benchmarks count and how they print it. It must not know the protocol that they speak.
+//! Counts and prints benchmark results. It must not know which protocol the benchmarks speak.
 
 use super::cost::Sample;
 use crate::cli::exit::CliError;
@@ -11,7 +11,7 @@ use serde::Serialize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Longer than any deadline of the server.
+/// The upper bound of the histogram. It is longer than any deadline of the server.
 pub(super) const LATENCY_US_MAX: u64 = 120_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
@@ -21,12 +21,12 @@ pub(super) struct Report {
     operation: &'static str,
     operations: u64,
     ops_per_s: f64,
-    /// Of an operation; of a lock, from the moment its release is sent until the next holder knows; of an expiry,
-    /// what bystanders wait for their writes.
+    /// Latency per operation. For a lock, the time from sending the release until the next holder learns that it holds
+    /// the lock. For an expiry, the latency of the bystanders' writes.
     latency_us: Latency,
     server_cpu_us_per_op: Option<f64>,
     server_rss_bytes: Option<f64>,
-    /// From the moment the TTLs were over until every key was gone.
+    /// Time from the end of the TTLs until every key was deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) gone_after_s: Option<f64>,
 }
@@ -39,7 +39,7 @@ pub(super) struct Latency {
     pub(super) max: u64,
 }
 
-/// What a run counts.
+/// The operation count and latencies of a run.
 #[derive(Debug)]
 pub(super) struct Tally {
     pub(super) clock: SystemClock,
@@ -58,7 +58,7 @@ impl Tally {
 
     pub(super) fn note(&self, latency_us: u64) {
         self.operations.fetch_add(1, Ordering::Relaxed);
-        // A latency beyond the histogram's range counts as its end.
+        // A latency beyond the histogram's range is recorded as its maximum.
         self.latency_us.lock().saturating_record(latency_us);
     }
 

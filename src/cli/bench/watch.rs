@@ -1,9 +1,9 @@
-//! `bench watch`: many watches, one writer at a fixed rate, and how long each change takes from the
-//! moment it is sent to the member until a watch has it.
+//! `bench watch`: many watches and one writer at a fixed rate. It measures the time from sending each change to the
+//! member until a watch receives it.
 //!
-//! Every value begins with the time at which it was sent, by the clock that the streams read too. Over REST
-//! one connection for each stream, as browsers and scripts have them; over etcd's gRPC many watches on each of
-//! a few streams, as its clients have them.
+//! Every value begins with the time at which it was sent, taken from the clock that the streams also read. Over REST
+//! each stream has its own connection, as with browsers and scripts. Over etcd's gRPC a few streams carry many watches
+//! each, as with etcd's clients.
 
 use super::cost::{self, Sample};
 use super::door;
@@ -26,15 +26,15 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 
-/// Digits of the time at the beginning of a value.
+/// Number of digits in the timestamp at the start of a value.
 const STAMP_DIGITS: usize = 16;
-/// Streams, if nothing else is said; and over gRPC, with so many watches each.
+/// Defaults: the number of streams over REST, the number over gRPC, and the watches per gRPC stream.
 const STREAMS: u64 = 1000;
 const GRPC_STREAMS: u64 = 10;
 const WATCHES_EACH: u64 = 100;
-/// Connections being opened at once.
+/// Maximum number of streams being opened at once.
 const OPENING_MAX: usize = 64;
-/// After the last write, how long nothing may arrive before the rest counts as missing.
+/// After the last write, outstanding events count as missing once nothing has arrived for this long.
 const QUIET_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -42,11 +42,11 @@ struct Shared {
     deliveries: Tally,
     open: AtomicU64,
     broken: AtomicU64,
-    /// A line of each request's head.
+    /// The credential headers for each request.
     authorization: String,
 }
 
-/// Who watches.
+/// The number of streams, and of watches on each.
 #[derive(Debug, Clone, Copy)]
 struct Crowd {
     streams: u64,
@@ -125,7 +125,7 @@ pub(super) async fn measure(args: &BenchWatch, session: &mut Session) -> Result<
         Mode::Human => report.table(&mut session.out)?,
         _ => session.out.json(&report)?,
     }
-    // Numbers of a run in which events are missing are no numbers.
+    // The numbers are meaningless if events are missing.
     let complete = broken == 0 && report.delivered == report.expected;
     let message = format!("{} of {} events arrived, {broken} streams broke", report.delivered, report.expected);
     if complete { Ok(()) } else { Err(CliError::unavailable(message)) }
@@ -161,7 +161,7 @@ async fn write(
         value.resize(size, b'x');
         writer.put(keys, number, value).await?;
         writes += 1;
-        // Watches are dealt to keys in turn.
+        // Watches are assigned to keys round-robin.
         expected += watches / args.key_space + u64::from(number < watches % args.key_space);
     }
     Ok(Counts { crowd, keys: args.key_space, writes, expected, broken: 0 })
@@ -207,7 +207,7 @@ impl Writer {
     }
 }
 
-/// Waits until everything has arrived, or nothing does any more.
+/// Waits until all events have arrived, or none has for `QUIET_MAX`.
 async fn settle(shared: &Shared, expected: u64) {
     let (mut seen, mut at) = (0, shared.deliveries.clock.monotonic());
     loop {
@@ -223,16 +223,16 @@ async fn settle(shared: &Shared, expected: u64) {
     }
 }
 
-/// One stream, until it breaks or is stopped.
+/// Reads one REST watch stream until it breaks or is stopped.
 async fn follow(endpoint: Endpoint, key: String, opening: Arc<Semaphore>, shared: Arc<Shared>) {
     if read(&endpoint, &key, &opening, &shared).await.is_err() {
         shared.broken.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// Watches on one stream, until it breaks or is stopped.
+/// Reads the watches on one gRPC stream until it breaks or is stopped.
 async fn follow_watches(etcd: Etcd, keys: Vec<Bytes>, opening: Arc<Semaphore>, shared: Arc<Shared>) {
-    // Whoever stops the streams drops this; otherwise it ends with what broke it.
+    // Stopping the streams drops this future, so it only returns if the stream broke.
     if read_watches(&etcd, keys, &opening, &shared).await.is_none() {
         shared.broken.fetch_add(1, Ordering::Relaxed);
     }
@@ -280,7 +280,7 @@ async fn read(endpoint: &Endpoint, key: &str, opening: &Semaphore, shared: &Shar
     loop {
         let now_us = shared.deliveries.now_us();
         let mut rest = &buffer[..];
-        // Whole lines; the frames of chunks between them are no lines of JSON.
+        // Process complete lines. Chunk framing between them is not JSON and is skipped.
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
             if let Some(sent_us) = stamp(&rest[..end]) {
                 shared.deliveries.note(now_us.saturating_sub(sent_us));
@@ -295,14 +295,14 @@ async fn read(endpoint: &Endpoint, key: &str, opening: &Semaphore, shared: &Shar
     }
 }
 
-/// The time at the beginning of a line's value.
+/// Returns the timestamp at the start of the value in a JSON line.
 fn stamp(line: &[u8]) -> Option<u64> {
     const BEFORE: &[u8] = b"\"value\":\"";
     let at = line.windows(BEFORE.len()).position(|window| window == BEFORE)? + BEFORE.len();
     number(line.get(at..at + STAMP_DIGITS)?)
 }
 
-/// What a run was, and what came of it.
+/// The size of a run and its resulting counts.
 #[derive(Debug, Clone, Copy)]
 struct Counts {
     crowd: Crowd,

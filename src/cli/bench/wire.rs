@@ -1,6 +1,6 @@
-//! One HTTP/1.1 connection with one request at a time: the least that measures a server.
+//! A minimal HTTP/1.1 client for measuring a server: one connection, one request at a time.
 //!
-//! It understands what a member may answer (a length or chunks) and refuses everything else.
+//! It understands the responses that a member sends (with a content length, or chunked) and rejects all others.
 
 use crate::cli::exit::CliError;
 use crate::client::{Credentials, Endpoint};
@@ -16,11 +16,11 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Wire {
     stream: net::Wire,
-    /// What has arrived and is not consumed yet.
+    /// Bytes received but not yet consumed.
     buffer: Vec<u8>,
 }
 
-/// The lines of a request's head that say who asks, and in which namespace, where that is said.
+/// Returns the authorization and namespace header lines, each only if it is set.
 pub(super) fn authorization(credentials: &Credentials) -> String {
     let who = credentials.authorization().map(|value| format!("authorization: {value}\r\n"));
     let space = credentials.namespace().map(|name| format!("{NAMESPACE_HEADER}: {name}\r\n"));
@@ -31,7 +31,7 @@ pub(super) fn lost(error: impl Display) -> CliError {
     CliError::unavailable(format!("a connection: {error}"))
 }
 
-/// The head of an answer as far as it matters here.
+/// The parts of a response head that the benchmark needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) status: u16,
@@ -50,21 +50,21 @@ impl Wire {
         Ok(Self { stream: endpoint.dial().await?, buffer: Vec::with_capacity(16 << 10) })
     }
 
-    /// Sends the bytes of a request and reads its whole answer.
+    /// Sends an encoded request and reads the whole response, discarding the body.
     pub(super) async fn exchange(&mut self, request: &[u8]) -> io::Result<Head> {
         let (head, body) = self.answer(request).await?;
         self.buffer.drain(..body.end);
         Ok(head)
     }
 
-    /// The same, with the body of an answer that tells its length.
+    /// Like `exchange`, but returns the status and the body. Fails on a chunked response.
     pub(super) async fn ask(&mut self, request: &[u8]) -> io::Result<(u16, Vec<u8>)> {
         let (head, body) = self.answer(request).await?;
         let body = self.buffer.drain(..body.end).skip(body.start).collect();
         if head.body == Body::Chunked { Err(odd("an answer in chunks")) } else { Ok((head.status, body)) }
     }
 
-    /// Reads a whole answer into the buffer: its head, and where its body begins and ends.
+    /// Sends a request and reads the whole response into the buffer. Returns its head and the position of its body.
     async fn answer(&mut self, request: &[u8]) -> io::Result<(Head, Range<usize>)> {
         self.stream.write_all(request).await?;
         self.stream.flush().await?;
@@ -90,7 +90,7 @@ impl Wire {
         Ok((head, head_end..end))
     }
 
-    /// Where the last chunk ends.
+    /// Reads up to the last chunk and returns the offset at which it ends.
     async fn chunks_end(&mut self, mut at: usize) -> io::Result<usize> {
         loop {
             let line_end = loop {
@@ -168,7 +168,7 @@ mod tests {
         }
     }
 
-    /// Answers arrive in pieces of every size, one after the other on one connection.
+    /// Responses arrive back to back on one connection, split into pieces of various sizes.
     #[tokio::test]
     async fn answers_are_found_however_they_are_cut() {
         let answers = concat!(
@@ -185,7 +185,7 @@ mod tests {
                 let mut request = [0; 4];
                 socket.read_exact(&mut request).unwrap();
                 answers.as_bytes().chunks(piece).for_each(|bytes| socket.write_all(bytes).unwrap());
-                // Until the client is done.
+                // Keep the socket open until the client is done.
                 socket.read_to_end(&mut Vec::new()).unwrap();
             });
             let mut wire = Wire::open(&endpoint).await.unwrap();

@@ -1,4 +1,4 @@
-//! What the program says about itself: version, completions, manual pages, the API's document.
+//! Commands that describe the program: version, completion scripts, manual pages and the OpenAPI document.
 
 use crate::cli::args::{Cli, Completion, Man};
 use crate::cli::exit::CliError;
@@ -27,7 +27,7 @@ pub(in crate::cli) fn completion(args: &Completion, out: &mut Out) -> Result<(),
     out.flush()
 }
 
-/// `tenure help` and its like print what the pages say.
+/// Hides the `help` subcommands, which would only duplicate the manual pages.
 fn without_help(command: clap::Command) -> clap::Command {
     command.mut_subcommands(
         |command| if command.get_name() == "help" { command.hide(true) } else { without_help(command) },

@@ -60,12 +60,13 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     Ok(())
 }
 
-/// Sends a change, and says what it came to.
+/// Sends a change and prints `said`, or the response in the JSON modes.
 pub(super) async fn change(session: &mut Session, request: &Request, said: &str) -> Result<(), CliError> {
     send_and_print(session, request, |_| vec![said.to_owned()]).await.map(drop)
 }
 
-/// Prints the answer, for people as the lines that `describe` returns. Returns `None` after `--curl`.
+/// Sends a request and prints the response; in human mode, as the lines that `describe` returns. Returns `None` with
+/// `--curl`.
 pub(super) async fn send_and_print(
     session: &mut Session,
     request: &Request,

@@ -1,4 +1,4 @@
-//! `auth`, `login` and `logout`: turning authentication on and off, and keeping a log-in.
+//! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
 
 use super::accounts::{at, send_and_print, with_json};
 use super::listing::{joined, text};
@@ -18,7 +18,7 @@ const LOGIN: &str = "/v1/auth/login";
 pub(super) const WHOAMI: &str = "/v1/auth/whoami";
 const ROOT: &str = "root";
 const INSTEAD: &str = "--password-file FILE, or as NAME:PASSWORD";
-/// For who has just turned authentication on.
+/// Lifetime of the login that `auth enable` creates for root.
 const FIRST_LOGIN: Duration = Duration::from_secs(12 * 3_600);
 
 pub(in crate::cli) fn reset_root(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
@@ -49,13 +49,14 @@ pub(in crate::cli) async fn disable(session: &mut Session) -> Result<(), CliErro
     .await
 }
 
-/// Root's password is set here, so that whoever does this can do the next thing, too.
+/// Turns authentication on. Also sets root's password and logs in, so that the user is not locked out of the next
+/// command.
 pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_as(global, Credentials::default())?;
     session.no_curl("turning authentication on")?;
     block_on(async {
         match session.send(&Request::new(Method::Get, AUTH)).await {
-            // Nobody would be told.
+            // With authentication on, an anonymous client cannot read this status.
             Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {
                 return report_already_on(&mut session);
             }
@@ -131,7 +132,7 @@ pub(in crate::cli) fn login(args: &Login, global: &Global) -> Result<(), CliErro
     })
 }
 
-/// With a code that is confirmed in a browser, which need not be on this host.
+/// Logs in through the OIDC device flow. The user confirms a code in a browser, which need not be on this host.
 async fn by_provider(session: &mut Session, global: &Global) -> Result<(), CliError> {
     let ways: Value = session.send(&Request::new(Method::Get, LOGIN)).await?.json()?;
     let (Some(issuer), Some(client_id)) = (ways["oidc"]["issuer"].as_str(), ways["oidc"]["client_id"].as_str()) else {
@@ -145,7 +146,7 @@ async fn by_provider(session: &mut Session, global: &Global) -> Result<(), CliEr
         None => note(&format!("open {} and enter the code {}", device.verification_uri, device.user_code)),
     }
     let oidc::Tokens { id_token: token, refresh_token } = provider.confirmed(&device).await?;
-    // Only what the cluster takes is kept.
+    // Store the token only if the cluster accepts it.
     let mut known = Session::open_as(global, Credentials::token(&token)?)?;
     let found: Value = known.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let login =
@@ -173,7 +174,7 @@ pub(in crate::cli) async fn logout(session: &mut Session) -> Result<(), CliError
         return Ok(());
     }
     match session.send(&request).await {
-        // It had ended before.
+        // The token was already invalid.
         Err(CliError::Client(Error::Refused(problem))) if problem.status == 401 => {}
         sent => drop(sent?),
     }

@@ -1,4 +1,4 @@
-//! `snapshot`: a verified download, what is done with the file without a server, and its way back.
+//! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
 use super::transfer::{Target, upload_of};
 use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
@@ -121,7 +121,7 @@ struct Replaced {
     missing_members: Vec<String>,
 }
 
-/// Replaces what a running cluster holds. `shown` is the backup as the user named it.
+/// Replaces the data of a running cluster. `shown` is the backup as the user named it.
 pub(in crate::cli) async fn restore_running(
     session: &mut Session,
     file: &Path,
@@ -139,7 +139,7 @@ pub(in crate::cli) async fn restore_running(
         return Ok(());
     }
     let upload = upload_of(file).await?;
-    // A stream can be sent once only: first find a member that answers.
+    // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
     let answer = session.client.upload(&request, upload).await.map_err(|error| {
         let opens =
@@ -180,7 +180,7 @@ pub(in crate::cli) fn restore(
     print_outcome(&outcome, text, fields, mode, out)
 }
 
-/// Prints a command's own text or JSON about a fresh data directory, and adds what all such commands report.
+/// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
 pub(super) fn print_outcome(
     outcome: &Outcome,
     text: String,
@@ -220,7 +220,7 @@ pub(super) fn failed(error: RestoreError) -> CliError {
     CliError::Failed { message: error.to_string(), hint, code: crate::cli::exit::OTHER }
 }
 
-/// Checks the flags for a fresh data directory against each other.
+/// Builds the plan for a fresh data directory, and checks that its flags are consistent.
 pub(super) fn plan_restore(target: &RestoreTarget) -> Result<Plan, CliError> {
     let (flags, name) = (&target.etcdutl, &target.name);
     let mut plan = Plan::new(name);

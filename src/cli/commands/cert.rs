@@ -1,7 +1,7 @@
-//! `cert`: an authority for who has none, in a directory of its own.
+//! `cert`: a simple CA in a directory of its own, for users who have none.
 //!
-//! Invariants: an authority that is there is never replaced; a certificate and its key are, one after the other and each
-//! as a whole; keys are for their owner only.
+//! Invariants: an existing CA is never replaced. A certificate and its key may be replaced, one after the other and
+//! each atomically. Private keys are readable only by their owner.
 
 use crate::cli::args::{AUTHORITY_LASTS, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::cli::exit::{CONDITION_FAILED, CliError};
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const FOR_ALL: u32 = 0o644;
 const FOR_OWNER: u32 = 0o600;
-/// A list is made anew with each revocation; servers take an old one, too.
+/// Validity of the CRL. It is regenerated on each revocation, and servers also accept an outdated one.
 const LIST_LASTS: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
 impl From<TlsError> for CliError {
@@ -50,7 +50,7 @@ fn init(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError>
             code: CONDITION_FAILED,
         });
     }
-    // Two of one name are easily taken for each other.
+    // Two CAs with the same name are easily confused.
     let name = name.map_or_else(|| format!("Tenure CA {:08x}", SystemEntropy.next_u64() >> 32), str::to_owned);
     save(&Authority::found(&name, validity(lasts))?, &certificate, &key)?;
     let (typed, dir) = (typed(dir), dir.display());
@@ -61,7 +61,7 @@ fn init(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError>
     Ok(())
 }
 
-/// A path as it can be typed into a shell.
+/// Returns the path quoted for a shell.
 fn typed(path: &Path) -> String {
     quote(path.as_os_str().as_encoded_bytes())
 }
@@ -171,12 +171,12 @@ fn document(path: &Path, facts: &About) -> Value {
     })
 }
 
-/// A member's name may be anything, a host's may not.
+/// Checks whether a member's name, which may be any text, is also usable as a host name.
 fn is_host(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
 }
 
-/// What a user's name may have and a file's should not becomes a dash.
+/// Turns a name into a file name, replacing unsuitable characters with a dash.
 fn file_name(name: &str) -> String {
     let kept = |c: char| if c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '@') { c } else { '-' };
     name.chars().map(kept).collect::<String>().trim_start_matches('.').to_owned()
@@ -187,7 +187,7 @@ fn save(issued: &Issued, certificate: &Path, key: &Path) -> Result<(), CliError>
     write(certificate, &issued.certificate, FOR_ALL)
 }
 
-/// Whole or not at all: a member may read it at any time.
+/// Writes the file atomically, because a member may read it at any time.
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
     let written = || {
         if let Some(dir) = path.parent() {

@@ -1,4 +1,4 @@
-//! `config`: the server's settings, here or of a running member.
+//! `config`: checks and shows the server's settings, either local ones or those of a running member.
 
 use crate::cli::args::ConfigCheck;
 use crate::cli::exit::CliError;

@@ -1,4 +1,5 @@
-//! `discover`: who offers a service: as a list, as changes, or in a file that a template makes (`keep`).
+//! `discover`: shows the instances of a service as a list, as a stream of changes, or in a file rendered from a
+//! template (`keep`).
 
 mod keep;
 mod mask;
@@ -65,7 +66,8 @@ fn row(instance: &Instance) -> [String; 4] {
     [name, or_none(&instance.address), or_none(&instance.node), shown(instance.shown_meta().as_bytes())]
 }
 
-/// Who comes and goes, as lines; with JSON, all that are there after each change.
+/// Prints a line for each instance that appears, changes or disappears. In JSON mode, prints the full list after each
+/// change.
 async fn tell(out: &mut Out, mode: Mode, mut rosters: watch::Receiver<Option<Roster>>) -> CliError {
     let mut known = Roster::default();
     loop {

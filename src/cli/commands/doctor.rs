@@ -1,7 +1,7 @@
-//! `doctor`: looks at a cluster as an expert would, and says what to do.
+//! `doctor`: examines a cluster and recommends what to do.
 //!
-//! Invariants: everything that is told was measured or read a moment ago; to look changes nothing; what was looked at
-//! (`look`) and what follows from it (`judge`) are apart, so that the second can be tested without the first.
+//! Invariants: everything reported was just measured or read, and examining changes nothing. Collecting facts (`look`)
+//! is separate from evaluating them (`judge`), so that `judge` can be tested on its own.
 
 mod finding;
 mod judge;
@@ -31,7 +31,7 @@ pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<
         Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.json_line(finding))?,
         _ => session.out.json(&document(&examined, &findings))?,
     }
-    // Notes are good to know, and need nothing done.
+    // Notes are informational and need no action.
     if findings.iter().any(|finding| finding.level != Level::Note) {
         return Err(CliError::Told(exit::UNHEALTHY));
     }

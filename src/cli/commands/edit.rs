@@ -1,4 +1,4 @@
-//! `edit`: a value through `$EDITOR`, written back only if nobody else wrote meanwhile.
+//! `edit`: opens a value in `$EDITOR`, and writes it back only if the key has not changed in the meantime.
 
 use super::history::diff;
 use crate::cli::args::Edit;
@@ -19,7 +19,7 @@ const KV: &str = "/v1/kv/";
 /// The state that the edited text is based on.
 struct Base {
     value: Vec<u8>,
-    /// 0: there is no such key.
+    /// The key's revision, or 0 if the key does not exist.
     revision: i64,
     content_type: Option<String>,
     on_lease: bool,
@@ -89,7 +89,7 @@ pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(
     }
 }
 
-/// Editors end a file with a newline, whether the value had one or not.
+/// Removes the final newline that editors add, if the original value had none.
 fn drop_added_newline(before: &[u8], edited: &mut Vec<u8>) {
     if !before.ends_with(b"\n") && edited.ends_with(b"\n") {
         edited.pop();
@@ -99,13 +99,13 @@ fn drop_added_newline(before: &[u8], edited: &mut Vec<u8>) {
     }
 }
 
-/// An object or a list; anything else may be meant as text.
+/// Checks for a JSON object or array. Any other JSON value may be meant as text.
 fn is_json(value: &[u8]) -> bool {
     let parsed: Result<serde_json::Value, _> = serde_json::from_slice(value);
     parsed.is_ok_and(|parsed| parsed.is_object() || parsed.is_array())
 }
 
-/// Work is never thrown away with an error: the file stays and is named.
+/// Adds the scratch file's path to the error. The file is kept, so that an error never loses the user's edits.
 fn kept(error: CliError, file: &Scratch) -> CliError {
     error.advised(format!("your text is kept in {}", file.path.display()))
 }

@@ -23,7 +23,7 @@ struct HistoryPage {
     next_before: Option<i64>,
 }
 
-/// As many versions as were asked for, in the shape of one page.
+/// All requested versions, in the format of a single page.
 #[derive(Debug, Serialize)]
 struct Document {
     revision: i64,
@@ -53,7 +53,7 @@ impl Item {
         self.r#type == "put"
     }
 
-    /// Of a put; a delete has none.
+    /// Returns the version of a put, or `None` for a delete.
     fn put_version(&self) -> Option<i64> {
         self.version.filter(|_| self.is_put())
     }
@@ -69,7 +69,7 @@ impl Item {
 pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Result<(), CliError> {
     let mode = session.mode.among(Mode::BASIC)?;
     let base = Request::on_key(Method::Get, "/v1/history/", &args.key.0);
-    // One more than shown tells what the last one changed.
+    // The diff of the oldest version shown needs one more version.
     let wanted = if args.diff { args.limit.saturating_add(1) } else { args.limit };
     let request = base.with("limit", wanted.min(PAGE_MAX).to_string());
     if session.prints_curl(&request)? {
@@ -101,7 +101,8 @@ pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Re
     }
 }
 
-/// Tells the cluster's users from a namespace's own. The column `BY` has only their names, and scripts read it.
+/// Notes which revisions were written by users of the cluster rather than of this namespace. The `BY` column has only
+/// names, because scripts parse it.
 pub(super) fn note_visitors(items: &[Value]) {
     let visits = items.iter().filter(|item| item["by_namespace"].is_string());
     let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
@@ -124,7 +125,8 @@ fn table(session: &mut Session, items: &[Item]) -> Result<(), CliError> {
     session.out.table(&["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], items.iter().map(row).collect())
 }
 
-/// Newest first, each against the one below it; the oldest has nothing below if it created the key.
+/// Prints each version, newest first, as a diff against its predecessor. The version that created the key is compared
+/// with an empty value.
 fn diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Result<(), CliError> {
     let shown_items = usize::try_from(limit).unwrap_or(usize::MAX).min(items.len());
     for (index, item) in items.iter().take(shown_items).enumerate() {
@@ -145,7 +147,7 @@ fn diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Resul
     Ok(())
 }
 
-/// A unified diff of two values, if both are text.
+/// Prints a unified diff of two values, or only their sizes if either is binary.
 pub(super) fn diff(out: &mut Out, before: &[u8], after: &[u8]) -> Result<(), CliError> {
     for line in diff_lines(before, after) {
         let style = match line.as_bytes().first() {

@@ -1,4 +1,4 @@
-//! `import`: entries as `export` writes them, streamed, or from the other files in which people have them.
+//! `import`: streams NDJSON as `export` writes it, or converts other file formats first.
 
 use super::transfer::{Counted, NDJSON, opened};
 use crate::cli::args::{Import, OnConflict};
@@ -23,7 +23,7 @@ const FIRST_LINE_BYTES_MAX: u64 = 32 << 20;
 struct Prepared {
     form: Form,
     upload: Upload,
-    /// If the input was converted, the entry behind each line that is sent.
+    /// If the input was converted, the original entry for each line that is sent.
     pairs: Vec<Pair>,
 }
 
@@ -63,7 +63,7 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
         return session.prints_curl(&request.body(body)).map(drop);
     }
     let Prepared { form, upload, pairs } = read_input().await?;
-    // A stream can be sent once only: first find a member that answers.
+    // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
     let answer = session.client.upload(&request, upload).await.map_err(|error| with_what_stays(error, &pairs))?;
     if args.from.is_none() {
@@ -128,8 +128,8 @@ async fn prepare(
     Ok(Prepared { form, upload: Upload::from_reader(Cursor::new(lines)), pairs: converted.pairs })
 }
 
-/// An import is not atomic as a whole: what came before the failure is told. The member counts the lines that were sent,
-/// which are not those of a converted file.
+/// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
+/// The member counts the lines that were sent, so for a converted file these are mapped back to the original lines.
 fn with_what_stays(error: Error, pairs: &[Pair]) -> CliError {
     let Some(problem) = error.problem().cloned() else { return error.into() };
     let count = |name| problem.more.get(name)?.as_u64().filter(|count| *count > 0);

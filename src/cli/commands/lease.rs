@@ -1,4 +1,4 @@
-//! `ttl` and `lease`. What else keeps a lease alive does it by `held`, and `run` is a command with one.
+//! `ttl` and `lease`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
 
 mod held;
 mod run;
@@ -51,7 +51,7 @@ pub(in crate::cli) async fn ttl(session: &mut Session, args: &Ttl) -> Result<(),
     if is_tried {
         return tried(session, mode, &answer);
     }
-    // As Redis says it, a script reads -1 for a key that stays.
+    // As in Redis, scripts get -1 for a key without a TTL.
     written(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
         (Some(ttl_ms), Some(left_ms)) => {
             let lease = ttl.lease.map(|lease| format!(", lease {lease}")).unwrap_or_default();
@@ -82,7 +82,7 @@ async fn grant(session: &mut Session, args: &LeaseGrant) -> Result<(), CliError>
     let request = grant_request(args.ttl, args.name.as_deref(), args.id.as_deref(), metadata.transpose()?);
     let request = args.fence.guard(repeatable(request, &args.retry));
     let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
-    // For people too just the id: it is what the next command wants.
+    // Human mode also prints only the id, since that is what the next command needs.
     written(session, mode, &answer, |lease: Lease| Summary::new(&lease.id, &lease.id))
 }
 
@@ -155,7 +155,8 @@ async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliErro
     })
 }
 
-/// Ends with the stream. When this process ends first, its connection does, and the server revokes.
+/// Holds the lease until the stream ends. If this process exits first, its connection closes and the server revokes the
+/// lease.
 async fn hold(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
     let mode = session.mode.among(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();

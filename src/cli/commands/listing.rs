@@ -1,4 +1,4 @@
-//! What a list of the API's looks like at the terminal, and in the other ways to write it.
+//! Prints a list from the API as a table, as JSON or as NDJSON.
 
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
@@ -6,7 +6,7 @@ use crate::cli::session::Session;
 use crate::client::{Method, Request};
 use serde_json::Value;
 
-/// Asks for the list that the answer has as `name`, and writes a row for each item.
+/// Fetches `path` and prints a row for each item of the response's field `name`.
 pub(super) async fn list(
     session: &mut Session,
     path: &str,
@@ -50,7 +50,7 @@ pub(super) fn joined(list: &Value) -> String {
     if items.is_empty() { "-".to_owned() } else { items.join(", ") }
 }
 
-/// The items of a list; none for anything else.
+/// Returns the items of a JSON array, or an empty slice for any other value.
 pub(super) fn items(list: &Value) -> &[Value] {
     list.as_array().map(Vec::as_slice).unwrap_or_default()
 }

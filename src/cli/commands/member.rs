@@ -1,4 +1,4 @@
-//! `member` and `leader`: who the members are, and changes of them.
+//! `member` and `leader`: showing and changing membership and leadership.
 
 mod replace;
 

@@ -1,4 +1,4 @@
-//! One function per command. Each builds requests, sends them, and writes what came back.
+//! One function per command. Each builds requests, sends them, and prints the responses.
 
 pub(super) mod about;
 pub(super) mod accounts;
@@ -43,13 +43,13 @@ use super::args::Verbatim;
 use super::exit::CliError;
 use crate::client::{Error, Kind};
 
-/// Members may do later what they did not do now.
+/// Checks whether an error is transient, so that a retry may succeed.
 fn may_pass(error: &Error) -> bool {
     matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown)
         || error.problem().is_some_and(|problem| problem.status >= 500)
 }
 
-/// What `KEY`, `--prefix P` and `P --prefix` come to.
+/// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Chosen<'a> {
     Key(&'a [u8]),

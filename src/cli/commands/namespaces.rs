@@ -1,4 +1,4 @@
-//! `namespace`: which there are, and what they may have.
+//! `namespace`: managing namespaces and their limits.
 
 use super::accounts::{at, change, with_json};
 use super::listing::{joined, list, text};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const NAMESPACES: &str = "/v1/namespaces";
 
-/// `used of limit`.
+/// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
 fn usage(namespace: &Value, name: &str) -> String {
     match &namespace[format!("max_{name}")] {
         Value::Null => text(&namespace[name]),

@@ -1,4 +1,4 @@
-//! A listing page by page, all of it at the first page's revision.
+//! Reads a listing page by page, all at the revision of the first page.
 
 use crate::cli::exit::CliError;
 use crate::cli::session::Session;
@@ -18,7 +18,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// The groups that a delimiter made.
+    /// Returns the common prefixes that the delimiter produced.
     pub(super) fn groups(&self) -> impl Iterator<Item = Vec<u8>> {
         let encoded = |text| BytesForm { text: None, base64: Some(text) }.bytes();
         let plain = self.prefixes.iter().map(|group| group.as_bytes().to_vec());

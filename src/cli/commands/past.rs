@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 const PAGE_MAX: u64 = 1000;
 
-/// A revision, and when it was made.
+/// A revision and the time at which it was written.
 #[derive(Debug, Deserialize)]
 struct Point {
     revision: i64,
@@ -39,11 +39,11 @@ struct State {
 struct Item {
     key: Option<String>,
     key_base64: Option<String>,
-    /// Of a difference.
+    /// This field and the next two are set in the items of a diff.
     change: String,
     before: Option<State>,
     after: Option<State>,
-    /// Of a change.
+    /// This field and those below describe a change in the log.
     r#type: String,
     version: i64,
     reason: Option<String>,
@@ -96,7 +96,7 @@ impl Item {
         shown(&bytes(self.key.as_ref(), self.key_base64.as_ref()))
     }
 
-    /// What a change did, in one word or two.
+    /// Describes the change in a word or two.
     fn what(&self) -> String {
         match (self.r#type.as_str(), self.version, self.reason.as_deref()) {
             ("put", 1, _) => "created".to_owned(),
@@ -114,7 +114,7 @@ impl State {
     }
 }
 
-/// Adds which keys are meant.
+/// Adds the selected key or prefix to the request.
 fn on(request: Request, below: &Below) -> Request {
     match (&below.path, &below.prefix) {
         (Some(path), _) if path.0.ends_with(b"/") => request.with("prefix", &path.0),
@@ -197,7 +197,7 @@ pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(
     }
 }
 
-/// A line that says what became of a key, when and by whom, and the lines that differ.
+/// Prints how a key changed, when and by whom, followed by a diff of its value.
 fn difference(session: &mut Session, item: &Value, keys_only: bool) -> Result<(), CliError> {
     let item = Item::of(item)?;
     let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
@@ -247,7 +247,7 @@ pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Resu
         note("nothing was changed");
         return Err(CliError::Told(exit::OTHER));
     }
-    // As it was shown, or not at all.
+    // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
     let answer = session.send(&request).await?;
     written(session, mode, &answer, |done: Done| {

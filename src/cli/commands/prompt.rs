@@ -1,4 +1,4 @@
-//! `txn --interactive`: etcdctl's three questions, answered line by line, made into the API's JSON.
+//! `txn --interactive`: asks etcdctl's three questions and converts the answers into the API's JSON.
 
 use crate::cli::exit::CliError;
 use crate::client::form_of;
@@ -28,7 +28,7 @@ pub(super) fn read(input: &mut dyn BufRead, prompts: &mut dyn Write, asks: bool)
     Ok(json!({ "if": compares, "then": success, "else": failure }))
 }
 
-/// `TARGET("KEY") OP "OPERAND"`, with the targets that etcdctl has.
+/// Parses `TARGET("KEY") OP "OPERAND"`, with etcdctl's targets.
 fn compare(line: &str) -> Result<Value, String> {
     const EXPECTED: &str =
         "expected TARGET(\"KEY\") OP \"VALUE\" with target value, mod, create or version and =, !=, < or >";
@@ -57,7 +57,7 @@ fn compare(line: &str) -> Result<Value, String> {
     Ok(json!({ "key": key, member: { relation: operand } }))
 }
 
-/// `put KEY VALUE`, `get KEY [--prefix]`, `del KEY [--prefix]`.
+/// Parses `put KEY VALUE`, `get KEY [--prefix]` or `del KEY [--prefix]`.
 fn operation(line: &str) -> Result<Value, String> {
     let mut words = Vec::new();
     let mut rest = line.trim();
@@ -84,7 +84,8 @@ fn operation(line: &str) -> Result<Value, String> {
     }
 }
 
-/// One word and what follows it: in double quotes with `\"`, `\\`, `\n`, `\t`, or bare up to white space or `)`.
+/// Returns the first word and the rest of the text. A word in double quotes may have backslash escapes for a quote, a
+/// backslash, a newline and a tab. A bare word ends at white space or `)`.
 fn word(text: &str) -> Option<(String, &str)> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(text.len());

@@ -1,4 +1,4 @@
-//! `tenure ratelimit`: takes permits, looks, or resets; a refusal is exit code 5, like a lock that is held.
+//! `tenure ratelimit`: takes permits, or peeks at or resets a limit. A refusal exits with 5, like a lock that is held.
 
 use super::write::{Summary, written};
 use crate::cli::args::Ratelimit;

@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
 
-/// A whole listing, in the shape of one page.
+/// A whole listing, in the format of a single page.
 #[derive(Debug, Serialize)]
 struct Document<'a> {
     revision: i64,
@@ -30,7 +30,7 @@ const KV: &str = "/v1/kv/";
 const RANGE: &str = "/v1/kv";
 const REDRAW_AFTER: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_millis(200);
-/// How long after the end of a wait its answer may take.
+/// Extra time allowed for the response after a wait ends.
 const WAIT_MARGIN: Duration = Duration::from_secs(1);
 
 pub(in crate::cli) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
@@ -67,7 +67,7 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
     }
     if raw {
         session.out.value(&answer.body)?;
-        // So that the prompt starts on its own line; a script gets the bytes and nothing else.
+        // On a terminal, add a newline so that the prompt starts on its own line. Scripts get the exact bytes.
         let newline = session.mode == Mode::Human && session.out.is_terminal() && !answer.body.ends_with(b"\n");
         return if newline { session.out.bytes(b"\n") } else { Ok(()) };
     }
@@ -93,7 +93,7 @@ async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Res
         if step.is_zero() {
             return client.send(&request).await;
         }
-        // The client gives each endpoint the whole step, so the total needs its own bound.
+        // The client gives each endpoint the whole step, so the total needs its own timeout.
         let Ok(result) = tokio::time::timeout(step + WAIT_MARGIN, client.send(&request)).await else {
             client.prefer_next();
             continue;
@@ -109,7 +109,7 @@ async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Res
     }
 }
 
-/// Which revision there was at the time that was typed.
+/// If the user gave a time, notes which revision it resolved to.
 fn note_time(read: &ReadFrom, revision: impl std::fmt::Display) {
     if read.rev.as_ref().is_some_and(|when| when.revision().is_none()) {
         note(&format!("as at revision {revision}"));
@@ -207,12 +207,12 @@ pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), C
         }
         let revision = listed(session, args, mode, request.clone()).await?;
         session.out.flush()?;
-        // Returns only where there is a screen to draw anew.
+        // This returns only on a terminal, when the listing must be redrawn.
         changes(session, mode, prefix, revision, redraws).await?;
     }
 }
 
-/// Waits for a change of what is listed, or goes on writing each as a line.
+/// With `redraws`, waits for the next change under the prefix. Otherwise prints a line for each change, forever.
 async fn changes(
     session: &mut Session,
     mode: Mode,
@@ -228,7 +228,7 @@ async fn changes(
             Followed::Synced(_) | Followed::Bookmark(_) | Followed::Reset(_) => continue,
         };
         if redraws {
-            // What is written at once is drawn at once.
+            // Wait briefly, so that a burst of writes causes only one redraw.
             tokio::time::sleep(REDRAW_AFTER).await;
             return Ok(());
         }
@@ -247,7 +247,7 @@ async fn changes(
     }
 }
 
-/// One listing, and the revision that it shows.
+/// Prints one listing and returns its revision.
 async fn listed(session: &mut Session, args: &Ls, mode: Mode, request: Request) -> Result<i64, CliError> {
     let mut pager = Pager::new(request);
     let mut listing = Listing { long: args.long, header_due: args.long, ..Listing::default() };
@@ -277,7 +277,7 @@ async fn count(session: &mut Session, request: &Request, mode: Mode) -> Result<(
     }
 }
 
-/// Writes what can be written at once, and keeps what one JSON document needs.
+/// Prints pages as they arrive, or collects them if the output is a single JSON document.
 #[derive(Debug, Default)]
 struct Listing {
     long: bool,
@@ -307,7 +307,7 @@ impl Listing {
         }
     }
 
-    /// Keys and groups in one order, as a directory listing has them.
+    /// Prints keys and common prefixes in one sorted list, like a directory listing.
     fn lines(
         &mut self,
         session: &mut Session,
@@ -351,7 +351,7 @@ impl Listing {
     }
 }
 
-/// The name comes last, so that no width needs to be known before all pages are.
+/// Formats a line of the long listing. The name comes last, so that lines can be printed before all pages have arrived.
 fn long_line(revision: &str, version: &str, size: &str, content_type: &str, name: &str) -> String {
     format!("{revision:>12} {version:>8} {size:>9}  {content_type:<24} {name}")
 }

@@ -1,4 +1,4 @@
-//! `recover`: a new cluster from what is left of one that lost its quorum, without a server.
+//! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum.
 
 use super::backup::print_outcome;
 use crate::cli::args::Recover;

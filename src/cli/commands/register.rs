@@ -1,8 +1,9 @@
-//! `register`: an instance of a service is in the store while it runs and is healthy.
+//! `register`: keeps a service instance in the store while it runs and is healthy.
 //!
-//! Invariants: its key hangs on a lease that a member ends with our connection, so it goes however this process ends. The
-//! command waits for members for a moment at most, and does not end because of them; checks and renewals do not wait for
-//! each other. The key is written only where nobody has it, or this process, or one that is known to be gone.
+//! Invariants: its key is attached to a lease that a member revokes when our connection closes, so the key disappears
+//! however this process exits. The command waits only briefly for the members, and never stops because of them. Health
+//! checks and renewals do not block each other. The key is written only if it is free, is ours, or belongs to a process
+//! that is known to be dead.
 
 mod check;
 mod process;
@@ -28,15 +29,15 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A member notices within this time that a host has vanished whose lease it renews.
+/// A member that renews a lease notices within this time that the holder's host has vanished.
 const VANISHING: Duration = Duration::from_secs(15);
-/// The command does not wait longer for members that do not answer.
+/// Maximum delay before the command starts if no member responds.
 const ENTER_MAX: Duration = Duration::from_secs(5);
-/// One request waits so long for a change.
+/// How long one request waits for a change.
 const CHANGE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Of leases that the key may hang on still.
+/// How many of our own leases to remember, since the key may still be attached to one of them.
 const OURS_MAX: usize = 16;
 
 pub(in crate::cli) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
@@ -68,7 +69,7 @@ async fn registered(registration: &mut Registration<'_>, check: Option<&Check>) 
             None => std::future::pending().await,
         }
     });
-    // A signal that the command is to have later.
+    // A signal to forward to the command later.
     let mut held_back: Option<(Signal, Duration)> = None;
     loop {
         let due = async {
@@ -114,19 +115,19 @@ struct Registration<'a> {
     args: &'a Register,
     key: String,
     value: String,
-    /// The leases of this process, newest last: what hangs on one of them is ours to write.
+    /// This process's leases, newest last. We may overwrite the key if it is attached to one of them.
     ours: Vec<String>,
-    /// What was told last: it is not told again.
+    /// The last message printed, so that it is not repeated.
     said: String,
 }
 
-/// The key is there, and hangs on a lease of ours.
+/// A successful registration: the key exists and is attached to one of our leases.
 struct Here {
     lease: String,
     revision: i64,
 }
 
-/// Why it is not.
+/// The reason why the instance is not registered.
 enum Absent {
     /// Another instance has the name.
     Taken(Entry),
@@ -147,7 +148,7 @@ struct Lease {
     metadata: Value,
 }
 
-/// Whoever has the name.
+/// The instance that currently has the name: its lease's TTL, and whether its process is alive, if known.
 struct Other {
     ttl: Duration,
     lives: Option<bool>,
@@ -171,7 +172,8 @@ impl<'a> Registration<'a> {
         }
     }
 
-    /// Has the name, or only looks whether it is free; `None` also if nobody can be asked for now.
+    /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. Also returns
+    /// `None` if no member is available.
     async fn enter(&mut self, only_look: bool) -> Result<Option<Here>, CliError> {
         let began = host_time();
         loop {
@@ -203,7 +205,7 @@ impl<'a> Registration<'a> {
         }
     }
 
-    /// What stands in our place.
+    /// Returns the entry at our key, unless there is none or it is ours.
     async fn there(&self) -> Result<Option<Entry>, Error> {
         let request = Request::on_key(Method::Get, "/v1/kv/", self.key.as_bytes()).with("format", "json");
         match self.client.send(&request).await {
@@ -217,7 +219,8 @@ impl<'a> Registration<'a> {
         entry.lease.as_ref().is_some_and(|lease| self.ours.contains(lease))
     }
 
-    /// The lease by which another instance has the name. If that is known to be gone, it goes from the store, too.
+    /// Looks up the lease of the instance that has the name, and revokes it if its process is known to be dead. Returns
+    /// `None` if the key has no lease.
     async fn other(&self, entry: &Entry) -> Result<Option<Other>, Error> {
         let Some(lease) = &entry.lease else { return Ok(None) };
         let lease: Lease = self.client.send(&Request::new(Method::Get, format!("/v1/leases/{lease}"))).await?.json()?;
@@ -228,7 +231,7 @@ impl<'a> Registration<'a> {
         Ok(Some(Other { ttl: Duration::from_millis(lease.ttl_ms), lives }))
     }
 
-    /// Returns when there is reason to try again.
+    /// Waits for another instance to give up the name. Returns `Ok` when it is worth trying again.
     async fn wait_for(&mut self, entry: &Entry, began: Duration) -> Result<(), CliError> {
         let refused = |message, hint| Err(CliError::Failed { message, hint: Some(hint), code: HELD });
         let other = match self.other(entry).await {
@@ -239,7 +242,7 @@ impl<'a> Registration<'a> {
                 return refused(message, format!("`tenure del {}` removes it", self.key));
             }
             Err(error) if error.kind() == Kind::NotFound || may_pass(&error) => {
-                // It is going.
+                // The lease is ending, or the error is transient.
                 tokio::time::sleep(PAUSE).await;
                 return Ok(());
             }
@@ -258,12 +261,12 @@ impl<'a> Registration<'a> {
             return refused(format!("{} is registered already{by}", self.args.name), hint);
         }
         self.tell(format!("is registered{by}: waiting until that ends, at most {} s", patience.as_secs()));
-        // If the time is over first, the next look says so.
+        // If this times out, the next attempt reports it.
         tokio::time::timeout(left, self.changes(entry.mod_revision)).await.ok();
         Ok(())
     }
 
-    /// Puts the key on a new lease.
+    /// Grants a new lease and writes the key with it.
     async fn appear(&mut self) -> Result<Here, Absent> {
         let metadata = Process::own().and_then(|process| serde_json::to_value(process).ok());
         let request = grant_request(self.args.ttl, Some(&self.key), None, metadata);
@@ -297,7 +300,7 @@ impl<'a> Registration<'a> {
         }
     }
 
-    /// Until the key is not what it was at this revision.
+    /// Waits until the key is changed or deleted after this revision.
     async fn changes(&self, revision: i64) {
         let request = Request::on_key(Method::Get, "/v1/kv/", self.key.as_bytes())
             .with("wait", format!("{}s", CHANGE.as_secs()))
@@ -313,7 +316,7 @@ impl<'a> Registration<'a> {
         }
     }
 
-    /// Has the key there while the service is healthy, whatever happens to members.
+    /// Keeps the key registered while the service is healthy, across member failures.
     async fn keep(&mut self, mut here: Option<Here>, mut health: watch::Receiver<Health>) -> Infallible {
         let mut pause = PAUSE;
         loop {
@@ -345,7 +348,7 @@ impl<'a> Registration<'a> {
                 }
                 Err(Absent::Failed(error)) => self.tell(format!("cannot be registered for now: {error}")),
             }
-            // What has lasted is begun anew at once.
+            // Retry at once after a long-lived attempt. Otherwise back off.
             if host_time() > began + PAUSE_MAX {
                 pause = PAUSE;
             } else {
@@ -371,7 +374,7 @@ impl<'a> Registration<'a> {
     }
 
     async fn leave(&self) {
-        // If the newest has not got the key, the one before it has.
+        // The key is attached to the newest lease, or else to the one before it.
         for lease in self.ours.iter().rev().take(2) {
             revoked(self.client, lease).await;
         }

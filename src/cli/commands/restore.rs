@@ -1,4 +1,4 @@
-//! `restore` and `backup`: what members keep at `--backup-to`, and its way back.
+//! `restore` and `backup`: showing and restoring the backups that members write to `--backup-to`.
 
 use super::backup::{failed, plan_restore, print_outcome, restore_running};
 use super::restore_keys::{self, Done};
@@ -15,14 +15,14 @@ use crate::node::backups::{
 use crate::node::restore::Outcome;
 use serde_json::{Value, json};
 
-/// What can be built from one image.
+/// One row of `backup status`: what can be restored from one image.
 struct Line {
     cluster: u64,
     image: Image,
     until_ms: u64,
     log_bytes: u64,
     covered_revision: Option<i64>,
-    /// Seconds that checking it took when it was read back.
+    /// Seconds that it took to verify the image when it was read back.
     load_s: Option<f64>,
 }
 
@@ -148,7 +148,7 @@ async fn fetch_cluster_id(global: &Global) -> Option<u64> {
     cluster_id(answer.json::<Value>().ok()?["cluster_id"].as_str()?).ok()
 }
 
-/// Into a fresh data directory.
+/// Restores a backup into a fresh data directory.
 pub(in crate::cli) async fn restore(args: &Restore, global: &Global, out: &mut Out) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().among(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is missing".to_owned())) };
@@ -163,7 +163,7 @@ pub(in crate::cli) async fn restore(args: &Restore, global: &Global, out: &mut O
     print_outcome(&outcome, text, fields, mode, out)
 }
 
-/// In the place of what a running cluster holds.
+/// Restores a backup into a running cluster, replacing all its data or only the keys under `--prefix`.
 pub(in crate::cli) async fn restore_to_cluster(
     session: &mut Session,
     args: &Restore,
@@ -191,7 +191,7 @@ pub(in crate::cli) async fn restore_to_cluster(
     restore_running(session, &file, &args.backups.from, &args.target).await
 }
 
-/// Takes a directory away when it is dropped.
+/// Deletes a directory when dropped.
 struct Gone(std::path::PathBuf);
 
 impl Drop for Gone {

@@ -1,7 +1,7 @@
-//! `restore --prefix`: keys of a running cluster as a backup has them, and no others.
+//! `restore --prefix`: makes the keys under a prefix in a running cluster match a backup exactly.
 //!
-//! Changes go in transactions, each of which holds only if nobody else has changed its keys meanwhile. Keys that hang on
-//! leases are left alone, here and in the backup: nobody may own by a backup.
+//! Changes are sent in transactions, each of which succeeds only if its keys have not changed in the meantime. Keys
+//! attached to leases are left alone, both in the cluster and in the backup, because a backup must not grant ownership.
 
 use crate::cli::exit::{CONDITION_FAILED, CliError};
 use crate::cli::session::Session;
@@ -11,12 +11,12 @@ use crate::model::limits::TXN_OPS_MAX;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// What was done.
+/// The number of keys that the restore wrote, deleted and skipped.
 #[derive(Debug, Default)]
 pub(super) struct Done {
     pub(super) written: usize,
     pub(super) deleted: usize,
-    /// They differ, and hang on leases.
+    /// Keys that differ but were skipped because they are attached to leases.
     pub(super) left_alone: usize,
 }
 
@@ -43,7 +43,7 @@ struct Change {
     op: Value,
 }
 
-/// Returns `None` if the key is as it was.
+/// Returns the change that restores a key, or `None` if it already matches the backup.
 fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<Change> {
     let is_same = |before: &Entry, after: &KeyValue| {
         before.value_bytes() == after.value && before.content_type == after.content_type

@@ -29,7 +29,7 @@ pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError
     send_and_print(session, &Request::new(Method::Get, WHOAMI), describe).await.map(drop)
 }
 
-/// No is an exit code, too.
+/// Runs `can`. The answer "no" also gives the exit code `DENIED`.
 pub(in crate::cli) async fn can(session: &mut Session, can: &Can) -> Result<(), CliError> {
     if let Some(who) = &can.who {
         if who.is_some() && can.what.is_some() {

@@ -54,7 +54,7 @@ async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
         .map(drop)
 }
 
-/// Sends the rules as `field`, and shows the difference that they made.
+/// Sends the rules as `field`, and shows which rights were added and removed.
 async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, field: &str) -> Result<(), CliError> {
     let (name, rules) = (&set.name, parse_options(set));
     if rules.is_empty() && method == Method::Patch {

@@ -8,7 +8,8 @@ use crate::client::quote;
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};
 
-/// `app/` and `app*` are all keys that begin so, anything else is the key itself.
+/// Parses a key pattern into a rule's field and value. `app/` and `app*` are prefixes, `*` is all keys, and anything
+/// else is a single key.
 pub(super) fn parse_keys(text: &str) -> (&'static str, Value) {
     match text.strip_suffix('*') {
         Some("") => ("all", json!(true)),
@@ -54,7 +55,7 @@ pub(super) fn split_actions(rules: &Value) -> Vec<Value> {
     single
 }
 
-/// The option for a rule with one action, quoted for a shell.
+/// Returns the option that grants a rule with one action, quoted for a shell.
 pub(super) fn write_option(rule: &Value) -> String {
     let action = text(&rule["actions"][0]);
     let target = rule.as_object().into_iter().flatten().find(|(name, _)| *name != "actions");
@@ -71,7 +72,7 @@ pub(super) fn write_option(rule: &Value) -> String {
     format!("--{option} {}", quote(value.as_bytes()))
 }
 
-/// In a few words: `read app/*`.
+/// Describes a rule in a few words, such as `read app/*`.
 pub(super) fn describe_rule(rule: &Value) -> String {
     let mut said = joined(&rule["actions"]);
     for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
@@ -86,7 +87,7 @@ pub(super) fn describe_rule(rule: &Value) -> String {
     said
 }
 
-/// One line for each rule.
+/// Describes the rules, one line each.
 pub(super) fn describe_rights(rules: &Value) -> Vec<String> {
     let describe = |rule: &Value| match &*describe_rule(rule) {
         "admin" => "may do everything".to_owned(),

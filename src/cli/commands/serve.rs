@@ -1,4 +1,4 @@
-//! `serve`: settings to a checked configuration, then the node takes over.
+//! `serve`: turns the settings into a checked configuration and runs the node.
 
 use crate::cli::exit::CliError;
 use crate::cli::server_flags::ServerFlags;
@@ -14,24 +14,25 @@ pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
     node::run(checked, reread).map_err(|error| CliError::other(error.to_string()))
 }
 
-/// The allocator asks for huge pages, of which the store's small objects fill a part and the rest counts as
-/// memory in use: 90 to 150 bytes a key of a million, and the zeroing costs writes more than it saves.
+/// Disables transparent huge pages. The allocator requests them, but the store's small objects fill them only partly,
+/// and the rest counts as used memory: 90 to 150 bytes per key with a million keys. Zeroing them also costs writes more
+/// than it saves.
 #[cfg(target_os = "linux")]
 fn shun_huge_pages() {
-    // A kernel that knows no huge pages refuses, and that is as well.
+    // A kernel without huge pages returns an error, which is fine.
     rustix::thread::disable_transparent_huge_pages(true).ok();
 }
 
 #[cfg(not(target_os = "linux"))]
 fn shun_huge_pages() {}
 
-/// Has the kernel end this process with the one that started it, which may be killed itself.
+/// Asks the kernel to kill this process when its parent exits, even if the parent is killed.
 #[cfg(target_os = "linux")]
 fn end_with(parent: u32) -> Result<(), CliError> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
     let asked = set_parent_process_death_signal(Some(Signal::KILL));
     asked.map_err(|error| CliError::io("end with the parent process", &error.into()))?;
-    // It may have ended before the kernel was asked.
+    // The parent may have exited before that call.
     let lives = getppid().is_some_and(|known| u32::try_from(known.as_raw_nonzero().get()) == Ok(parent));
     if lives { Ok(()) } else { Err(CliError::other("the process that started this member has ended")) }
 }

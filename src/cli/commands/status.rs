@@ -1,4 +1,4 @@
-//! `status`, `health`, `hash` and `compact`: what concerns members rather than keys.
+//! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
 use crate::cli::args::{Compact, Hash, Status};
 use crate::cli::exit::{self, CliError};
@@ -40,13 +40,13 @@ struct Certificate {
     not_after: String,
 }
 
-/// One endpoint's answer, or why there is none.
+/// One endpoint's response or error.
 struct Reply {
     endpoint: Endpoint,
     answer: Result<Answer, Error>,
 }
 
-/// Asks every endpoint the same; each answers for itself.
+/// Sends the same request to every endpoint, without failover.
 async fn ask_each(session: &Session, request: &Request) -> Vec<Reply> {
     let mut answers = Vec::new();
     for endpoint in session.client.endpoints() {
@@ -55,7 +55,7 @@ async fn ask_each(session: &Session, request: &Request) -> Vec<Reply> {
     answers
 }
 
-/// The first failure is the command's, after everything that could be told was told.
+/// Returns the first failure as the command's error. Called after all responses have been printed.
 fn first_failure(answers: Vec<Reply>) -> Result<(), CliError> {
     let failed = answers.into_iter().find_map(|reply| reply.answer.err());
     failed.map_or(Ok(()), |error| Err(error.into()))
@@ -135,7 +135,7 @@ fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError
     }
     certificates.iter().try_for_each(|line| session.out.line(line))?;
     failures.iter().for_each(|line| note(line));
-    // A single failure is told as the command's error.
+    // With a single endpoint, its failure is reported as the command's error instead.
     for Reply { answer, .. } in answers.iter().filter(|_| answers.len() > 1) {
         if let Err(error) = answer {
             note(&error.to_string());
@@ -144,7 +144,7 @@ fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError
     Ok(())
 }
 
-/// One document for a single endpoint, a list for several; NDJSON has a line for each.
+/// Prints one JSON document for a single endpoint, or an array for several. NDJSON has a line for each.
 fn documents(session: &mut Session, mode: Mode, answers: &[Reply]) -> Result<(), CliError> {
     if let ([Reply { answer: Ok(answer), .. }], Mode::Json) = (answers, mode) {
         return session.out.json_as_sent(&answer.body);
@@ -199,7 +199,7 @@ pub(in crate::cli) async fn health(session: &mut Session) -> Result<(), CliError
     if verdicts.iter().any(|(_, reason)| reason.is_some()) { Err(CliError::Told(exit::UNHEALTHY)) } else { Ok(()) }
 }
 
-/// The checks that failed, if the member listed them.
+/// Returns the failed checks if the member listed them, or else the error's summary.
 fn reason(error: &Error) -> String {
     let Some(problem) = error.problem() else { return error.to_string() };
     let failed: Vec<&str> = problem.document.lines().filter_map(|line| line.strip_prefix("[-]")).collect();

@@ -1,4 +1,4 @@
-//! `top`: what is going on now, at all members together.
+//! `top`: current activity, summed over all members.
 
 mod show;
 mod sum;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use sum::{Report, Seen};
 
-/// For a member's answer, besides the time that it counts.
+/// Time allowed for a member's response, in addition to the sampling period.
 const PATIENCE: Duration = Duration::from_secs(1);
 const ROWS: usize = 10;
 const ROWS_MIN: usize = 3;
@@ -50,7 +50,7 @@ fn request(args: &Top) -> Request {
     Request::new(Method::Get, "/v1/top").with("for", duration_text(args.lasts)).waiting(args.lasts)
 }
 
-/// As many as all lists have room for, if they are shown anew again and again.
+/// Returns the number of rows per list. When refreshing, all lists must fit on the terminal.
 fn rows(goes_on: bool) -> usize {
     let height = tcgetwinsize(std::io::stdout()).map(|size| usize::from(size.ws_row)).ok();
     let height = height.filter(|height| goes_on && *height > 0);
@@ -58,9 +58,9 @@ fn rows(goes_on: bool) -> usize {
 }
 
 async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
-    // Anew each time: members come and go.
+    // Look up the members each time, since membership can change.
     let Found { places, silent, .. } = members::find(session).await?;
-    // All have the same keys: one sums them up, which had better not lead.
+    // All members have the same keys, so only one computes the sizes, preferably not the leader.
     let answering = |place: &&Place| place.endpoint.is_ok();
     let sums = places.iter().filter(answering).min_by_key(|place| place.member.state == "leader");
     let sums = sums.map(|place| place.member.id.clone());
@@ -71,7 +71,7 @@ async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
             Err(why) => return Ok(Err(why.clone())),
         };
         let answer = ask(session, endpoint, request(args).flag("sizes", with_sizes));
-        // The others are shown without one that stands still.
+        // A stalled member must not hold up the report of the others.
         let answer = tokio::time::timeout(args.lasts + PATIENCE, answer).await;
         answer.unwrap_or_else(|_| Ok(Err("timed out".to_owned())))
     });
@@ -94,7 +94,7 @@ async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
     Ok(sum::sum(seen, missing))
 }
 
-/// What it has seen, or why that cannot be had.
+/// Returns a member's statistics. The inner error says why they are unavailable.
 async fn ask(session: &Session, endpoint: &Endpoint, request: Request) -> Result<Result<Seen, String>, CliError> {
     let answer = session.client.send_to(endpoint, &request).await;
     match answer.and_then(|answer| answer.json()) {

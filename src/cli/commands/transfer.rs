@@ -1,4 +1,4 @@
-//! `export`: entries as NDJSON, streamed; and what commands share that write or read long files.
+//! `export`, which streams entries as NDJSON, and helpers for commands that write or read large files.
 
 use crate::cli::args::Export;
 use crate::cli::exit::CliError;
@@ -32,7 +32,7 @@ pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Resu
     let revision = stream.header("tenure-revision").map(str::to_owned);
     let mut lines = Lines::new(stream);
     let mut target = args.file.as_deref().map(Target::create).transpose()?;
-    // On standard output the data itself shows how far it is.
+    // On standard output, the data itself shows the progress.
     let mut progress = target.is_some().then(|| Progress::bytes("exporting", None));
     let mut count: u64 = 0;
     while let Some(line) = lines.next().await? {
@@ -54,12 +54,12 @@ pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Resu
     Ok(())
 }
 
-/// A file that appears under its name only when it is complete and on disk. What is in it is for its owner only, unless
-/// it takes the place of one that others may read. What is no regular file, such as a pipe, is written as it is.
+/// An output file that appears under its name only when it is complete and on disk. Only its owner can read it, unless
+/// it replaces a file that others may read. Anything but a regular file, such as a pipe, is written directly.
 #[derive(Debug)]
 pub(super) struct Target {
     path: PathBuf,
-    /// Its name until then.
+    /// The temporary path, until the file is published.
     part: Option<PathBuf>,
     writer: BufWriter<File>,
 }
@@ -89,7 +89,7 @@ impl Target {
         self.bytes(b"\n")
     }
 
-    /// File and name reach the disk before the command says so.
+    /// Renames the file into place, and syncs both the file and its directory.
     pub(super) fn publish(mut self) -> Result<(), CliError> {
         self.try_publish().map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
@@ -110,7 +110,7 @@ impl Target {
         File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
     }
 
-    /// Whoever writes the same file at the same time has made another of this name.
+    /// Checks that `part` is still our file. Another command that writes the same target replaces it.
     fn is_ours(&self, part: &Path) -> bool {
         let named = std::fs::symlink_metadata(part).map(|named| (named.dev(), named.ino()));
         let ours = self.writer.get_ref().metadata().map(|ours| (ours.dev(), ours.ino()));
@@ -121,17 +121,17 @@ impl Target {
 impl Drop for Target {
     fn drop(&mut self) {
         if let Some(part) = self.part.as_ref().filter(|part| self.is_ours(part)) {
-            // Half a file is of no use; one that cannot be removed is found by its name.
+            // A partial file is useless. If it cannot be removed, its `.part` name identifies it.
             std::fs::remove_file(part).ok();
         }
     }
 }
 
-/// A new file that nobody else can read, not even for a moment, whatever the umask is.
+/// Creates a file that only its owner can ever read, whatever the umask is.
 fn private(path: &Path) -> std::io::Result<File> {
     let create = || File::options().write(true).create_new(true).mode(0o600).open(path);
     let file = match create() {
-        // One that was killed has left it.
+        // A command that was killed left it behind.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => std::fs::remove_file(path).and_then(|()| create())?,
         created => created?,
     };
@@ -139,13 +139,13 @@ fn private(path: &Path) -> std::io::Result<File> {
     Ok(file)
 }
 
-/// A file's content, with its progress told.
+/// Opens a file for an upload that shows progress.
 pub(super) async fn upload_of(path: &Path) -> Result<Upload, CliError> {
     let (file, length) = opened(path).await?;
     Ok(Upload::from_reader(Counted::new(file, length)))
 }
 
-/// A file to be read, and how long it is.
+/// Opens a file for reading and returns its length, if known.
 pub(super) async fn opened(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
     let shown = path.display().to_string();
     let file = tokio::fs::File::open(path).await.map_err(|error| CliError::io(&shown, &error))?;
@@ -156,7 +156,7 @@ pub(super) async fn opened(path: &Path) -> Result<(tokio::fs::File, Option<u64>)
     Ok((file, metadata.map(|metadata| metadata.len())))
 }
 
-/// Tells the progress of what is read through it.
+/// A reader that shows progress.
 pub(super) struct Counted<R> {
     inner: R,
     progress: Progress,
@@ -209,7 +209,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out");
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        // What a killed one has left may be anybody's to read.
+        // A file left by a killed command may be readable by anyone.
         std::fs::write(dir.path().join("out.part"), "old").unwrap();
         let target = Target::create(&path).unwrap();
         assert_eq!(mode(&dir.path().join("out.part")), 0o600);

@@ -1,4 +1,4 @@
-//! `txn`: a transaction from a file, standard input, or asked for line by line.
+//! `txn`: runs a transaction from a file, from standard input, or from interactive prompts.
 
 use super::prompt;
 use super::write::tried;

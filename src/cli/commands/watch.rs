@@ -1,4 +1,4 @@
-//! `watch`: follows changes over any number of connections, and prints them or runs a command on them.
+//! `watch`: follows changes across reconnects, and prints them or runs a command on them.
 
 mod checkpoint;
 mod child;
@@ -18,7 +18,7 @@ pub(super) use show::event_line;
 pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
     let mode = session.mode.among(Mode::WITH_VALUE)?;
     let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
-    // What was reached before is stronger than where the first run was to begin.
+    // A saved checkpoint takes precedence over `--after`.
     let reached = checkpoint.as_ref().and_then(Checkpoint::revision);
     let after = reached.or(args.after.as_ref().and_then(When::revision));
     let request = request(args).maybe("after", args.after.as_ref().filter(|_| after.is_none()));
@@ -51,7 +51,7 @@ fn request(args: &Watch) -> Request {
         let names: Vec<&str> = args.types.iter().map(|kind| kind.name()).collect();
         request = request.with("types", names.join(","));
     }
-    // A command is told the former value too.
+    // A command also gets the previous value.
     request.flag("initial", args.initial).flag("prev", args.prev || !args.command.is_empty())
 }
 

@@ -63,7 +63,7 @@ pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(),
     })
 }
 
-/// A condition that did not hold, as what is there instead.
+/// Rewords a failed precondition to describe the key's actual state.
 fn unlike(error: CliError, key: &[u8], cas: Option<u64>) -> CliError {
     let CliError::Client(client::Error::Refused(problem)) = &error else { return error };
     if problem.code != "precondition-failed" {
@@ -122,7 +122,7 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
     })
 }
 
-/// Only a person at a terminal is asked.
+/// Checks whether we can prompt the user, which requires a terminal.
 pub(super) fn can_ask() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
@@ -167,7 +167,7 @@ struct Tried {
     watched: Vec<Value>,
 }
 
-/// The answer to a dry run: what would change, and who would hear of it.
+/// Prints the result of a dry run: which keys would change, and which watches would see it.
 pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
     let tried: Tried = match mode {
         Mode::Json | Mode::Ndjson => return written(session, mode, answer, |_: Value| Summary::default()),
@@ -208,7 +208,7 @@ pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Resul
     Ok(())
 }
 
-/// An answer in a few words.
+/// A short description of a response.
 #[derive(Default)]
 pub(super) struct Summary {
     text: String,
@@ -222,7 +222,7 @@ impl Summary {
     }
 }
 
-/// Prints an answer as JSON, or its summary.
+/// Prints a response as JSON, or its summary.
 pub(super) fn written<T: for<'de> Deserialize<'de>>(
     session: &mut Session,
     mode: Mode,

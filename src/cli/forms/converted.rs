@@ -4,17 +4,17 @@ use crate::client::form_of;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// The limit for a file that is converted, which is held in memory as a whole.
+/// The size limit for a file that is converted, since it is held in memory as a whole.
 pub(in crate::cli) const WHOLE_BYTES_MAX: u64 = 256 << 20;
 /// A note names this many lines and counts the rest.
 const NOTED_LINES_MAX: usize = 20;
 
-/// A key with what is stored under it.
+/// A key and its value, as read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::cli) struct Pair {
     pub(in crate::cli) key: Vec<u8>,
     pub(in crate::cli) value: Vec<u8>,
-    /// Its line in the file.
+    /// The entry's line number in the file.
     pub(in crate::cli) line: usize,
     /// Other fields of the entry, such as `content_type`.
     fields: Map<String, Value>,
@@ -30,7 +30,7 @@ impl Pair {
         self
     }
 
-    /// The line that an import takes.
+    /// Returns the NDJSON line to send to the import API.
     pub(in crate::cli) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();
         for (name, bytes) in [("key", &self.key), ("value", &self.value)] {

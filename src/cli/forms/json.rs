@@ -1,4 +1,4 @@
-//! JSON: any tree, and what Tenure, Consul and etcd write of their keys.
+//! Reads JSON: arbitrary trees, and the key listings that Tenure, Consul and etcd write.
 
 use super::converted::{Converted, Pair};
 use super::source::Source;
@@ -14,7 +14,7 @@ use std::fmt;
 
 const INCOMPLETE: &str = "the listing is incomplete: there were more keys than the file holds";
 
-/// An object's members in their order, each as it was written: numbers keep their digits.
+/// An object's members in their original order and text, so that numbers keep their digits.
 struct Members<'t>(Vec<(String, &'t RawValue)>);
 
 impl<'de> Deserialize<'de> for Members<'de> {

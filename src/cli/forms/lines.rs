@@ -1,4 +1,4 @@
-//! `NAME=value` files: those of shells and Compose, and Java's.
+//! Reads `NAME=value` files: env files of shells and Compose, and Java properties.
 
 use super::converted::{Converted, Pair};
 use std::iter::Peekable;
@@ -7,7 +7,7 @@ use std::str::Chars;
 /// Only these count as blanks. Others, such as a no-break space, are part of a value.
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
-/// Quotes as a shell has them; without any, everything up to the line's end or a comment.
+/// Parses an env file. Quoting works as in a shell. An unquoted value runs to the end of the line or to a comment.
 pub(super) fn env(text: &str) -> Result<Converted, String> {
     let has_unix_lines = text.split_inclusive('\n').any(|line| line.ends_with('\n') && !line.ends_with("\r\n"));
     let mut reader =
@@ -32,7 +32,7 @@ pub(super) fn env(text: &str) -> Result<Converted, String> {
     Ok(reader.converted)
 }
 
-/// Lines end here as they do on this system, whichever they were written on.
+/// Normalizes all line endings to Unix style.
 fn ended(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
@@ -40,7 +40,8 @@ fn ended(text: &str) -> String {
 struct Reader<'t> {
     chars: Peekable<Chars<'t>>,
     line: usize,
-    /// In such a file a carriage return within quotes is part of the value. In others it ends a line.
+    /// Whether the file has Unix line endings. If so, a carriage return within quotes is part of the value. Otherwise
+    /// it ends a line.
     has_unix_lines: bool,
     converted: Converted,
 }
@@ -68,7 +69,7 @@ impl Reader<'_> {
         self.converted.note(self.line, "variables are not expanded: the value is stored with its `$`");
     }
 
-    /// Everything before such a character.
+    /// Takes the characters before the first one that matches `is_end`.
     fn until(&mut self, is_end: impl Fn(char) -> bool) -> String {
         let mut text = String::new();
         while self.peek().is_some_and(|c| !is_end(c)) {
@@ -93,7 +94,7 @@ impl Reader<'_> {
         let start = self.line;
         let open = || format!("line {start}: a quote does not end");
         let mut value = String::new();
-        // Pieces next to each other are one word, as in 'it'\''s'.
+        // Adjacent pieces form one word, as in 'it'\''s'.
         loop {
             match self.take() {
                 None | Some('\n') => return Ok(value),
@@ -141,7 +142,7 @@ fn starts_variable(c: char) -> bool {
     c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(')
 }
 
-/// As `java.util.Properties` reads them.
+/// Parses a properties file as `java.util.Properties` does.
 pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, String> {
     let mut pairs = Vec::new();
     let text = ended(text);
@@ -152,7 +153,7 @@ pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, Strin
             continue;
         }
         let mut whole = line.to_owned();
-        // A line goes on in the next one after an odd number of backslashes.
+        // A line that ends in an odd number of backslashes continues on the next one.
         while whole.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
             whole.pop();
             whole.push_str(lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS)));
@@ -167,7 +168,7 @@ pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, Strin
     Ok(Converted { pairs, ..Converted::default() })
 }
 
-/// A name ends at the first `=`, `:` or blank that has no backslash before it.
+/// Splits a line into name and value at the first unescaped `=`, `:` or blank.
 fn halves(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.char_indices().find(|(_, c)| {

@@ -1,7 +1,7 @@
-//! Files in which people have their keys, as the lines that an import sends.
+//! Converts files in other formats into the NDJSON lines that an import sends.
 //!
-//! What `export` writes is sent as it comes. Every other form is read whole and converted here, so that nothing is sent
-//! of a file that is wrong somewhere.
+//! The output of `export` is streamed unchanged. Every other format is read whole and converted here, so that nothing
+//! is sent from a file with an error in it.
 
 mod converted;
 mod json;
@@ -17,7 +17,7 @@ pub(super) use shape::{Form, by_name, is_ndjson, recognise};
 
 use std::collections::BTreeMap;
 
-/// A file's text, whichever encoding its byte-order mark tells of.
+/// Decodes a file's text, using its byte-order mark to detect the encoding.
 pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
     let units = |of: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks(2).map(move |pair| of([pair[0], pair.get(1).copied().unwrap_or_default()]));
@@ -32,7 +32,7 @@ pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, Stri
     }
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),
-        // As Java has written them for twenty years.
+        // Java has long written properties files in ISO 8859-1.
         Err(error) if form == Some(Form::Properties) => {
             Ok(error.as_bytes().iter().map(|byte| char::from(*byte)).collect())
         }
@@ -44,7 +44,7 @@ pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, Stri
     }
 }
 
-/// All of a text that is not in `export`'s form.
+/// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
 pub(super) fn convert(text: &str, form: Form, separator: &str) -> Result<Converted, String> {
     let converted = match form {
         Form::Ndjson => return Err("this is sent as it is".to_owned()),
@@ -140,7 +140,7 @@ mod tests {
         for form in [Form::Json, Form::Yaml] {
             assert_eq!(convert(&text, form, "/").unwrap().pairs.len(), names.len(), "{form:?}");
         }
-        // Each compared with all others, they would take minutes.
+        // Comparing each name with all others would take minutes.
         assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
     }
 

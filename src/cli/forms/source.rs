@@ -23,7 +23,7 @@ impl<'t> Source<'t> {
         self.block_lines[block] + count_newlines(&self.text.as_bytes()[block * BLOCK_BYTES..offset])
     }
 
-    /// The line on which `part` starts. It must be a slice of the text.
+    /// Returns the line on which `part` starts. It must be a slice of the text.
     pub(super) fn line_of(&self, part: &str) -> usize {
         self.line_at(part.as_ptr().addr() - self.text.as_ptr().addr())
     }

@@ -1,4 +1,4 @@
-//! TOML, as it was written: numbers keep their digits.
+//! Reads TOML, keeping the digits of numbers as they were written.
 
 use super::source::Source;
 use super::tree::{Member, Tree, is_literal};
@@ -21,7 +21,7 @@ fn grown(source: &Source<'_>, value: &DeValue<'_>) -> Tree {
     match value {
         DeValue::String(text) => Tree::text(text),
         DeValue::Integer(number) if number.radix() == 10 => literal(number.as_str()),
-        // Hexadecimal and the like: what it comes to.
+        // Convert hexadecimal and other bases to decimal.
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
             Ok(number) => Tree::Literal(number.to_string()),
             Err(_) => Tree::text(&number.to_string()),
@@ -34,7 +34,7 @@ fn grown(source: &Source<'_>, value: &DeValue<'_>) -> Tree {
     }
 }
 
-/// `inf` and `+1` are numbers there, and none in JSON.
+/// Returns a number as a literal if it is valid JSON, or else as text. `inf` and `+1` are numbers only in TOML.
 fn literal(number: &str) -> Tree {
     if is_literal(number) { Tree::Literal(number.to_owned()) } else { Tree::text(number) }
 }

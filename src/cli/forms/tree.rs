@@ -1,10 +1,10 @@
-//! Names and values within each other, whichever form they were written in.
+//! A tree of nested names and values, independent of the file format.
 
 use super::converted::{Converted, Pair, WHOLE_BYTES_MAX};
 use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 
-/// How deep things may be within each other.
+/// Maximum nesting depth.
 const DEPTH_MAX: usize = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Tree {
         Self::Text(text.as_bytes().to_vec())
     }
 
-    /// A key for each value, by the names above it.
+    /// Flattens the tree into one key per value, by joining the names on its path.
     pub(super) fn flattened(self, separator: &str) -> Result<Converted, String> {
         let Self::Map(members) = self else {
             return Err("there must be names at the top, each with a value".to_owned());
@@ -38,7 +38,7 @@ impl Tree {
         Ok(flattener.converted)
     }
 
-    /// Returns `None` if the tree holds bytes that are not UTF-8.
+    /// Writes the tree as JSON. Returns `None` if it holds bytes that are not UTF-8.
     fn write_json(&self, json: &mut String) -> Option<()> {
         let quoted = |text: &[u8]| Some(Value::from(std::str::from_utf8(text).ok()?).to_string());
         match self {
@@ -69,7 +69,7 @@ impl Tree {
 struct Flattener<'a> {
     separator: &'a str,
     converted: Converted,
-    /// Each key repeats the names above it, so the keys can be far larger than the file.
+    /// Total size of the keys so far. Each key repeats the names above it, so this can be far larger than the file.
     key_bytes: u64,
 }
 
@@ -96,7 +96,7 @@ impl Flattener<'_> {
                     self.add_members(&[&key, self.separator.as_bytes()].concat(), members)?;
                     continue;
                 }
-                // A list has no names, and an empty map no members: they stay what they are.
+                // Lists and empty maps cannot be flattened, so they are stored as JSON.
                 whole => {
                     let mut json = String::new();
                     let refusal = || format!("line {line}: a list is stored as JSON, which cannot hold binary data");
@@ -127,7 +127,7 @@ pub(super) fn check_depth(line: usize, depth: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether JSON has this word, too, and means the same by it.
+/// Checks whether the text is a JSON number, boolean or null.
 pub(super) fn is_literal(text: &str) -> bool {
     matches!(serde_json::from_str(text), Ok(Value::Number(_) | Value::Bool(_) | Value::Null))
 }

@@ -1,4 +1,4 @@
-//! YAML, as it was written: `1.10` stays that, and `no` is a text.
+//! Reads YAML, keeping scalars as they were written: `1.10` stays `1.10`, and `no` is a string.
 
 use super::converted::Converted;
 use super::tree::{Member, Tree, check_depth, is_literal};
@@ -7,9 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What anchors and aliases may copy in total. They can make a huge tree of a short text.
+/// Limit on the bytes that anchors and aliases copy in total. They can expand a short text into a huge tree.
 const COPIED_BYTES_MAX: usize = 32 << 20;
-/// What a copied node counts for beside its text.
+/// The overhead counted for each copied node, in addition to its text.
 const NODE_BYTES: usize = 32;
 const KNOWN_TAGS: [&str; 10] = ["str", "binary", "int", "float", "bool", "null", "timestamp", "seq", "map", "merge"];
 
@@ -100,7 +100,7 @@ impl<'t> Reader<'t> {
         Ok(tree)
     }
 
-    /// The size of a copy of `tree`, which must fit below `depth`.
+    /// Returns the size of a copy of `tree`. Fails if placing it at `depth` would nest too deeply.
     fn measure(&self, tree: &Tree, depth: usize) -> Result<usize, String> {
         check_depth(self.line, depth)?;
         let measure_member = |member: &Member| Ok(member.name.len() + self.measure(&member.value, depth + 1)?);
@@ -148,7 +148,7 @@ impl<'t> Reader<'t> {
                 members.push(Member { name, line, value });
             }
         }
-        // What stands here itself counts before what is merged in, and the first of those before the others.
+        // A map's own members override merged ones, and earlier merges override later ones.
         for source in merged {
             let sources = if let Tree::List(sources) = source { sources } else { vec![source] };
             for source in sources {

@@ -1,9 +1,9 @@
-//! A command that depends on a claim: it ends with this process, whatever ends this one, and before the claim does.
+//! Runs a command that depends on a claim. The command ends when this process does, for whatever reason, and before the
+//! claim expires.
 //!
-//! A process of our own stands between, as the command's parent (`process`). It is told by when the command must be
-//! gone, and reads that from a socket whose other end only this process has: so it acts in time if this one stands
-//! still, and hears of its end even after SIGKILL. The command notices nothing: it has the terminal, the process group
-//! and the files that it would have without.
+//! A guard process (`process`) sits in between, as the command's parent. It reads the command's deadline from a socket
+//! whose other end only this process has. So it acts in time even if this process is paused, and notices its exit even
+//! after SIGKILL. The guard is transparent: the command has the same terminal, process group and files as without it.
 //!
 //! Invariant: an interrupted command counts as ended only when its whole process tree has. A command is interrupted if
 //! a signal killed it, or if a signal reached the wrapper or the guard while it ran.
@@ -33,10 +33,11 @@ pub(super) use process::{arguments, run};
 /// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
 
-/// For a command that depends on nothing but this process. A hundred years, which still is a number of milliseconds.
+/// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
+/// milliseconds.
 pub(super) const WITHOUT_END: Duration = Duration::from_secs(100 * 31_557_600);
 
-/// A command and its guard. Dropped, the guard ends the command.
+/// A command and its guard. If this is dropped, the guard stops the command.
 #[derive(Debug)]
 pub(super) struct Guarded {
     guard: Child,
@@ -47,18 +48,18 @@ pub(super) struct Guarded {
     signals: Option<Signals>,
 }
 
-/// How a command came to its end.
+/// How a command ended.
 #[derive(Debug)]
 pub(super) enum End {
     Itself(ExitStatus),
-    /// By its guard, when its time was over.
+    /// The guard stopped the command at its deadline.
     Stopped,
-    /// Its guard was killed: it may still run.
+    /// The guard was killed, so the command may still be running.
     Unguarded,
 }
 
 impl End {
-    /// The wrapper's result, for a command that was not meant to be stopped.
+    /// Returns the wrapper's result, for a command that was not meant to be stopped.
     pub(super) fn outcome(self) -> Result<(), CliError> {
         let status = self.status()?;
         if status.success() { Ok(()) } else { Err(CliError::Told(code_of(status))) }
@@ -74,7 +75,8 @@ impl End {
     }
 }
 
-/// A wrapper's own failures must not look like its command's.
+/// Gives client errors the exit code `WRAPPER_FAILED`, so that a wrapper's failures cannot be mistaken for its
+/// command's.
 pub(super) fn told_apart(outcome: Result<(), CliError>) -> Result<(), CliError> {
     match outcome {
         Err(CliError::Client(error)) => Err(CliError::new(WRAPPER_FAILED, CliError::from(error).message())),
@@ -83,7 +85,7 @@ pub(super) fn told_apart(outcome: Result<(), CliError>) -> Result<(), CliError> 
 }
 
 impl Guarded {
-    /// Its arguments are given as they are, to no shell. `grace` is what it has between SIGTERM and SIGKILL.
+    /// Starts a command in our process group, without a shell. `grace` is the time between SIGTERM and SIGKILL.
     pub(super) fn start(
         words: &[OsString],
         environment: &[(&str, String)],
@@ -122,9 +124,10 @@ impl Guarded {
 
     fn spawn(mut guard: Command, stdin: BorrowedFd<'_>, gone_by: Duration) -> std::io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        // A group of its own: neither what is typed at the terminal nor what is sent to the command's group reaches it.
+        // The guard gets its own process group, so that signals from the terminal or to the command's group do not
+        // reach it.
         let guard = guard.process_group(NEW_GROUP).stdin(OwnedFd::from(theirs)).spawn()?;
-        // Its standard input is the socket, so the command's comes by that.
+        // The guard's standard input is the socket, so the command's standard input is passed over it.
         let fds = [stdin];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut beside = SendAncillaryBuffer::new(&mut space);
@@ -135,12 +138,12 @@ impl Guarded {
         Ok(started)
     }
 
-    /// In `host_time`. The guard stops it by the last time that it was told.
+    /// Sets the command's deadline, in `host_time`. The guard enforces the last one it received.
     pub(super) fn must_be_gone_by(&self, at: Duration) {
         self.channel.send(&Order::GoneBy(at));
     }
 
-    /// The guard passes it on.
+    /// Asks the guard to forward a signal to the command.
     pub(super) fn signal(&self, signal: Signal) {
         self.channel.send(&Order::Signal(signal.as_raw()));
     }
@@ -150,7 +153,8 @@ impl Guarded {
         self.channel.send(&Order::Stop(signal.as_raw()));
     }
 
-    /// Its end; until then it gets the signals that come. May be dropped and called again until it has answered.
+    /// Waits for the command to exit, forwarding signals to it in the meantime. May be cancelled and called again until
+    /// it has returned.
     pub(super) async fn attended(&mut self, signals: &mut Signals) -> Result<End, CliError> {
         loop {
             tokio::select! {
@@ -162,7 +166,7 @@ impl Guarded {
         }
     }
 
-    /// May be dropped and called again until it has answered.
+    /// Waits for the command to exit. May be cancelled and called again until it has returned.
     pub(super) async fn ended(&mut self) -> Result<End, CliError> {
         loop {
             if let Some(Report::LeftProcesses) = self.last_report {
@@ -197,7 +201,7 @@ fn guard_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Re
     Ok(command)
 }
 
-/// The program that runs, even if another has been put in its place since.
+/// Returns a path to the running binary, even if its file has been replaced since.
 fn own_program() -> std::io::Result<PathBuf> {
     let running = Path::new("/proc/self/exe");
     if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }

@@ -1,8 +1,8 @@
-//! The guard: the program once more, as the parent of one command. It starts it, passes signals on, ends as it does,
-//! and stops it when its time is over or there is nobody left to tell the time.
+//! The guard: a second instance of this program that is the parent of one command. It starts the command, forwards
+//! signals and exits with it. It stops the command when the deadline passes or the wrapper is gone.
 //!
-//! It is no command that people call: its first argument makes a guard of the program before arguments are parsed, so
-//! that neither help nor completions know of it.
+//! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
+//! help nor completions.
 
 use super::protocol::{Channel, MARK, NAME, NEW_GROUP, Order, Report};
 use super::tree;
@@ -24,7 +24,7 @@ use std::str::FromStr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// What the program was started with, if that was to be a guard.
+/// Returns the guard's arguments if this process was started as a guard.
 pub(in crate::cli) fn arguments() -> Option<Vec<OsString>> {
     let mut arguments = std::env::args_os().skip(1);
     (arguments.next()? == MARK).then(|| arguments.collect())
@@ -52,11 +52,11 @@ async fn guard(arguments: &[OsString]) -> std::io::Result<()> {
     #[cfg(target_os = "linux")]
     {
         let name = std::ffi::CString::new(NAME)?;
-        // Where a sandbox refuses these, it has another name, and only what keeps its parent is stopped.
+        // If a sandbox denies these calls, the guard has a different name, and orphaned descendants are not stopped.
         rustix::thread::set_name(&name).ok();
         rustix::process::set_child_subreaper(Some(getpid())).ok();
     }
-    // From here on only SIGKILL ends it before the command has ended.
+    // From here on, only SIGKILL can end the guard before the command has exited.
     let signals = Signals::listen().map_err(std::io::Error::other)?;
     let children = signal(SignalKind::child())?;
     let mut channel = Channel::new(socket)?;
@@ -85,7 +85,7 @@ fn number<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
     arguments.get(at)?.to_str()?.parse().ok()
 }
 
-/// What is to be the command's standard input.
+/// Receives the file descriptor for the command's standard input.
 fn receive(socket: &UnixStream) -> std::io::Result<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);

@@ -1,4 +1,4 @@
-//! What a wrapper and its guard tell each other, as one line of JSON per message.
+//! The messages between a wrapper and its guard, each one line of JSON.
 //!
 //! Both ends are the same binary, so the format has no versions. It must not know what the command's claim is.
 
@@ -9,9 +9,10 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 
-/// What `ps` calls a guard. Not our own name: whoever kills every `tenure` by name leaves it to end the command.
+/// The guard's name in `ps`. It differs from ours, so that after every `tenure` is killed by name the guard can still
+/// stop the command.
 pub(super) const NAME: &str = "command-guard";
-/// Its first argument: no command that people could type.
+/// The first argument that starts a guard. It is not a command that users would type.
 pub(super) const MARK: &str = "__guard";
 /// The process group id that asks for a new group.
 pub(super) const NEW_GROUP: i32 = 0;

@@ -1,14 +1,14 @@
-//! Ending a command with all that it has started.
+//! Stops a command and all its descendants.
 //!
-//! Not by its process group: that may be the one of the script that called us, and shells in it make others. On Linux
-//! this process adopts what loses its parent below it, so its descendants are all there is; where there is no `/proc`,
-//! only the command itself can be told.
+//! The process group is not used for this: it may be that of the calling script, and shells within it create other
+//! groups. On Linux this process adopts orphans as a subreaper, so every process to stop is its descendant. Without
+//! `/proc`, only the command itself can be signalled.
 
 use crate::env::host_time;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
 use std::time::Duration;
 
-/// How often it is looked whether all have ended: less and less often for those that SIGKILL does not end.
+/// Interval for polling whether all processes have exited. It backs off for those that survive SIGKILL.
 const LOOK: Duration = Duration::from_millis(10);
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
@@ -18,12 +18,12 @@ pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at
     let signal_all = |signal| {
         let Some(all) = descendants() else { return signal_command(signal) };
         for pid in all {
-            // Some may have ended just now, and other users' processes are not ours to end.
+            // A process may have just exited, or belong to another user, so errors are ignored.
             kill_process(pid, signal).ok();
         }
     };
     signal_all(first);
-    // One that is stopped must get it, too.
+    // Resume stopped processes, so that they receive the signal too.
     signal_all(Signal::CONT);
     let mut pause = LOOK;
     loop {
@@ -40,24 +40,24 @@ pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at
     }
 }
 
-/// All that runs below this process; `None` if processes, or their numbers, are not to be had here.
+/// Returns all descendants of this process, or `None` if processes or their ids cannot be listed here.
 fn descendants() -> Option<Vec<Pid>> {
     let own = std::fs::read_link("/proc/self").ok()?;
-    // A `/proc` from outside a container numbers them otherwise.
+    // A `/proc` mounted from outside a container has different process ids.
     if own.to_str()?.parse().ok() != Some(std::process::id()) {
         return None;
     }
     let entries = std::fs::read_dir("/proc").ok()?;
     let all = entries.flatten().filter_map(|entry| {
         let pid = entry.file_name().to_str()?.parse().ok()?;
-        // The name in it is cut after 15 bytes, perhaps in the middle of a character.
+        // The name is truncated to 15 bytes, possibly in the middle of a character.
         let stat = std::fs::read(entry.path().join("stat")).ok()?;
         Some(Process { pid: Pid::from_raw(pid)?, parent: parent(&String::from_utf8_lossy(&stat))? })
     });
     Some(below(&all.collect::<Vec<_>>(), getpid()))
 }
 
-/// From a `/proc/…/stat`: `pid (name) state parent`, where the name may hold anything.
+/// Parses the parent id from a `/proc/…/stat` line, `pid (name) state parent`. The name may contain anything.
 fn parent(stat: &str) -> Option<Pid> {
     Pid::from_raw(stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?)
 }

@@ -1,10 +1,10 @@
-//! Having a claim, and keeping it while a command runs.
+//! Acquires a claim and holds it while a command runs.
 //!
-//! Invariants: what counts is the clock of this host: a claim is safe until its TTL after the *sending*
-//! of the last renewal that was answered. A command whose claim is in danger gets SIGTERM a grace before
-//! that moment and SIGKILL before it, so it has ended before another can hold; its `guard` sees to that,
-//! also when this process cannot. What is still written after a whole host stood still is for fences to
-//! refuse. While it waits, a claim keeps its place in the queue whichever member is asked.
+//! Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was
+//! *sent*. If the claim is about to expire, the command gets SIGTERM one grace period before that moment and SIGKILL
+//! just before it, so it has exited before another client can hold the claim. Its `guard` enforces this even if this
+//! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing. A waiting claim
+//! keeps its place in the queue, whichever member is asked.
 
 use crate::cli::args::HoldArgs;
 use crate::cli::exit::{CliError, WRAPPER_FAILED, code_of};
@@ -18,10 +18,10 @@ use serde::Deserialize;
 use std::ffi::OsString;
 use std::time::Duration;
 
-/// One request waits at most this long; the place in the queue is kept between them.
+/// Maximum wait of a single request. The claim keeps its place in the queue between requests.
 const WAIT_STEP: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(5);
-/// Before the moment at which another may hold, for the killing itself.
+/// Time reserved for killing the command before another client may hold the claim.
 const MARGIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub(super) fn on_name(method: Method, kind: Kind, name: &str, rest: &str) -> Req
     Request::on_name(method, &format!("/v1/{}", kind.plural()), name, rest)
 }
 
-/// What to ask for besides the name and the TTL; `again` once it is lost.
+/// The kind of claim and its query parameters besides name and TTL. With `again`, a lost claim is acquired again.
 #[derive(Debug)]
 pub(super) struct Asking {
     pub(super) kind: Kind,
@@ -81,11 +81,11 @@ struct Claim {
     ttl_ms: u64,
 }
 
-/// A claim and until when it is surely ours.
+/// A claim and the state of its renewals, which determines how long it is certainly ours.
 struct Held<'c> {
     client: &'c Client,
     claim: Claim,
-    /// When the last answered renewal was sent, in `host_time`.
+    /// When the last acknowledged renewal was sent, in `host_time`.
     renewed: Duration,
     next: Duration,
 }
@@ -93,7 +93,7 @@ struct Held<'c> {
 enum Ended {
     Code(u8),
     Lost,
-    /// The command may still run, and nobody looks after it.
+    /// The guard is gone, and the command may still be running.
     Unguarded,
 }
 
@@ -143,7 +143,7 @@ impl Plan {
     }
 }
 
-/// In `host_time`.
+/// Sleeps until `host_time` reaches `at`.
 pub(in crate::cli::commands) async fn sleep_until(at: Duration) {
     tokio::time::sleep(at.saturating_sub(host_time())).await;
 }
@@ -183,7 +183,7 @@ async fn had_and_held(session: &mut Session, plan: &Plan) -> Result<(), CliError
                 let message = format!("{} was lost", plan.what());
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
-            // Not given up, so that nobody else begins before its TTL is over.
+            // Do not release the claim, so that no other client starts before its TTL expires.
             Ok(Ended::Unguarded) => {
                 let message = format!("the command's guard was killed: it may run on, and {} is lost", plan.what());
                 return Err(CliError::new(WRAPPER_FAILED, message));
@@ -210,7 +210,7 @@ fn tell(out: &mut Out, mode: Mode, plan: &Plan, claim: &Claim) -> Result<(), Cli
     out.flush()
 }
 
-/// Queues, and waits for the turn.
+/// Joins the queue and waits until the claim is held.
 async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> Result<Held<'c>, CliError> {
     let began = host_time();
     let claim: Claim = match client.send(&plan.request()).await {
@@ -240,19 +240,19 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
         };
         match answer {
             Ok(answer) => held.claim = answer.json()?,
-            // The queue survives a member; only the TTL bounds how long nobody may answer.
+            // The queue survives the loss of a member, so keep retrying until the TTL expires.
             Err(error) if error.kind() == Failed::Unavailable && !held.is_over(plan) => {
                 tokio::time::sleep(plan.ttl / 10).await;
             }
             Err(error) if error.kind() == Failed::Denied => {
-                // The owner of a lease may still end it. If that fails too, its TTL does.
+                // The owner of a lease may still revoke it. If that fails too, it expires.
                 client.send(&Request::new(Method::Delete, format!("/v1/leases/{}", held.claim.lease))).await.ok();
                 return Err(error.into());
             }
             Err(error) => return Err(error.into()),
         }
     }
-    // It may be long since the last renewal, and a command needs time.
+    // The last renewal may be old, and the command needs time to run.
     held.renew(plan).await?;
     Ok(held)
 }
@@ -266,7 +266,7 @@ impl Held<'_> {
         self.renewed + Duration::from_millis(self.claim.ttl_ms).min(plan.ttl)
     }
 
-    /// When a command that depends on it must have ended.
+    /// Returns the time by which a command that depends on the claim must have exited.
     fn gone_by(&self, plan: &Plan) -> Duration {
         self.safe_until(plan).saturating_sub(MARGIN)
     }
@@ -275,7 +275,7 @@ impl Held<'_> {
         host_time() >= self.safe_until(plan)
     }
 
-    /// Asks for the whole TTL once more.
+    /// Renews the lease for a full TTL.
     async fn renew(&mut self, plan: &Plan) -> Result<(), Error> {
         let sent = host_time();
         let request = Request::new(Method::Post, format!("/v1/leases/{}/keepalive", self.claim.lease));
@@ -292,19 +292,19 @@ impl Held<'_> {
         }
     }
 
-    /// Tries the next renewal when it is due; false if it was refused: the claim is lost. May be dropped and called
-    /// again.
+    /// Waits until the next renewal is due and attempts it. Returns false if the lease is gone, which means that the
+    /// claim is lost. Cancel safe.
     async fn goes_on(&mut self, plan: &Plan) -> bool {
         sleep_until(self.next).await;
         !matches!(self.renew(plan).await, Err(error) if error.kind() == Failed::NotFound)
     }
 
-    /// Ends when the claim is lost. May be dropped and called again.
+    /// Keeps renewing, and returns when the claim is lost. Cancel safe.
     async fn lost(&mut self, plan: &Plan) {
         while self.goes_on(plan).await {}
     }
 
-    /// A wait during which the lease is kept alive.
+    /// Awaits `wait` while keeping the lease alive.
     async fn while_waiting<T>(
         &mut self,
         plan: &Plan,
@@ -319,7 +319,7 @@ impl Held<'_> {
     }
 }
 
-/// Holds until a signal.
+/// Holds the claim until a signal arrives or the claim is lost.
 async fn idle(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<Ended, CliError> {
     loop {
         let danger = held.safe_until(plan);
@@ -334,7 +334,7 @@ async fn idle(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result
     }
 }
 
-/// Runs the command; stops it before another can hold.
+/// Runs the command, and stops it before another client can hold the claim.
 async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<Ended, CliError> {
     // The prefix goes before the name in a `Tenure-Fence`.
     let (prefix, variable) = match plan.asking.kind {
@@ -349,12 +349,12 @@ async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<
         ("TENURE_LEASE", claim.lease.clone()),
         ("TENURE_FENCE", format!("{prefix}{}={}", crate::client::encode_component(plan.name.as_bytes()), claim.token)),
     ];
-    // A fence holds only there.
+    // A fencing token is valid only in its own namespace.
     environment.extend(held.client.namespace().map(|namespace| ("TENURE_NAMESPACE", namespace.to_owned())));
     let command = Guarded::start(&plan.words, &environment, plan.grace, held.gone_by(plan));
     let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
     loop {
-        // It moves on with each renewal.
+        // The deadline advances with each renewal.
         let gone_by = held.gone_by(plan);
         tokio::select! {
             biased;
@@ -371,14 +371,14 @@ async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<
     }
 }
 
-/// Its guard knows that its time is over.
+/// Waits for the command to exit. Its guard already has the deadline and stops it.
 async fn stopped(plan: &Plan, command: &mut Guarded) -> Result<Ended, CliError> {
     note(&format!("{} is lost or in danger: stopping the command", plan.what()));
-    // It may just have ended by itself.
+    // The command may have just exited on its own.
     command.ended().await.map(Ended::from)
 }
 
-/// Gives the claim up; if nobody can be told, its TTL ends it.
+/// Releases the claim. If no member can be reached, it expires with its TTL.
 async fn release(plan: &Plan, held: &Held<'_>) {
     let request = plan.on_claim(Method::Delete, &held.claim);
     match tokio::time::timeout(plan.ttl, held.client.send(&request)).await {

@@ -1,5 +1,4 @@
-//! `lock`, `sem` and `elect`: looking at claims, giving them up, and holding one (`holder`), alone or while a command
-//! runs.
+//! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
 
 mod holder;
 
@@ -89,7 +88,7 @@ struct Claim {
     remaining_ms: Option<u64>,
 }
 
-/// A lock, semaphore or election, by whichever members it has.
+/// A lock, semaphore or election. Each kind fills in only some of the fields.
 #[derive(Debug, Deserialize)]
 struct Queue {
     name: String,
@@ -191,7 +190,8 @@ async fn leader(session: &mut Session, name: &str) -> Result<(), CliError> {
     }
 }
 
-/// Until the stream ends, which is an error: a follower must know that it follows nobody.
+/// Prints leader changes until the stream ends. That is an error, because the observer must learn that it gets no more
+/// updates.
 async fn observe(session: &mut Session, name: &str) -> Result<(), CliError> {
     let mode = session.mode.among(Mode::WITH_VALUE)?;
     let request = on_name(Method::Get, Kind::Election, name, "/observe").streaming();

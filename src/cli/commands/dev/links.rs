@@ -1,8 +1,8 @@
-//! The way between the members of `dev`: each is reached by its peers through a port here, so that it can
-//! be cut off.
+//! The network between the members of `dev`. Peers reach each member through a proxy port in this process, so that the
+//! member can be partitioned.
 //!
-//! A connection's source is found in the kernel's tables (Linux); where that is not possible, only the way
-//! to a member is cut, which is enough to keep it from leading and from hearing a leader.
+//! The source of a connection is looked up in the kernel's tables (Linux). Where that is not possible, only connections
+//! to the member are cut, which is enough to keep it from leading and from hearing a leader.
 
 use crate::cli::exit::CliError;
 use crate::env::TaskSet;
@@ -18,9 +18,9 @@ pub(super) struct Links(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Who is cut off.
+    /// The members that are currently partitioned.
     cut: watch::Sender<BTreeSet<usize>>,
-    /// Which process is which member.
+    /// Maps process ids to members.
     processes: Mutex<BTreeMap<u32, usize>>,
 }
 
@@ -41,7 +41,7 @@ impl Links {
         processes.insert(process, member);
     }
 
-    /// Passes on what comes to `from` to a member's own peer port.
+    /// Forwards connections that arrive at `from` to the member's real peer port, `to`.
     pub(super) fn carry(
         &self,
         target: usize,
@@ -55,7 +55,7 @@ impl Links {
         let listener = TcpListener::from_std(listener).map_err(|error| CliError::io(&shown, &error))?;
         let (links, pipes) = (self.clone(), tasks.clone());
         tasks.spawn_until_stop("link", async move {
-            // An accept fails if too many files are open: the peer dials again.
+            // `accept` fails if too many files are open. The peer then reconnects.
             loop {
                 if let Ok((stream, peer)) = listener.accept().await {
                     pipes.spawn_until_stop("link", links.clone().pipe(target, stream, peer, to));
@@ -77,7 +77,7 @@ impl Links {
         let Ok(mut far) = TcpStream::connect(to).await else { return };
         near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).ok();
         tokio::select! {
-            // Either end's end, or its being broken, ends both.
+            // If either side closes or fails, both connections are closed.
             _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
             _ = cut.wait_for(is_cut) => {}
         }
@@ -98,7 +98,7 @@ impl Links {
     }
 }
 
-/// Of the socket bound to this local port, in the kernel's table of TCP sockets.
+/// Returns the inode of the connected socket with this local port, from the kernel's table of TCP sockets.
 fn inode_of(table: &str, port: u16) -> Option<&str> {
     table.lines().skip(1).find_map(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();

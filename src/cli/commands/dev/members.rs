@@ -1,4 +1,4 @@
-//! The processes of `dev`.
+//! The member processes of `dev`.
 
 use super::links::Links;
 use crate::cli::args::Dev;
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// For all members to serve, and for all to end in good order.
+/// How many times to poll for all members to become ready, and for all to shut down cleanly.
 const START_LOOKS: u32 = 300;
 const END_LOOKS: u32 = 200;
 const LOOK: Duration = Duration::from_millis(100);
@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_millis(100);
 pub(super) struct Members {
     binary: PathBuf,
     root: PathBuf,
-    /// It was not named, so it goes with the members.
+    /// Whether `root` is a temporary directory, which is deleted when the members stop.
     temporary: bool,
     links: Links,
     members: Vec<Member>,
@@ -32,7 +32,7 @@ pub(super) struct Members {
 struct Member {
     child: Option<Child>,
     client: SocketAddr,
-    /// Where its peers are told to come, and where it is.
+    /// The proxy address that peers connect to. `peer` is where the member really listens.
     link: SocketAddr,
     peer: SocketAddr,
 }
@@ -93,7 +93,7 @@ impl Members {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
-            // Ctrl-C is for this process, which ends them.
+            // Ctrl-C must reach only this process, which then stops the members.
             .process_group(0)
             .spawn()
             .map_err(|error| CliError::io("start a member", &error))?;
@@ -120,13 +120,13 @@ impl Members {
         Err(CliError::other(format!("the members are not ready; their logs are in {}", self.root.display())))
     }
 
-    /// Runs this program's own command against all members; what it says.
+    /// Runs a `tenure` command against all members and returns its output.
     pub(super) fn ask(&self, arguments: &[&str]) -> Result<String, String> {
         let endpoints: Vec<String> = self.members.iter().map(|member| member.client.to_string()).collect();
         let output = Command::new(&self.binary).args(["--endpoints", &endpoints.join(",")]).args(arguments).output();
         let output = output.map_err(|error| error.to_string())?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-        // A table with a member that does not answer is worth as much as one without.
+        // `status` fails if a member is down, but its table is still useful.
         match output.status.success() || (arguments == ["status"] && !output.stdout.is_empty()) {
             true => Ok(text(&output.stdout)),
             false => Err(text(&output.stderr)),
@@ -157,11 +157,11 @@ impl Members {
         kill_process(child, signal).map_err(|error| error.to_string())
     }
 
-    /// Ends them all, in good order where that is possible.
+    /// Stops all members, gracefully where possible, and deletes a temporary directory.
     pub(super) fn end(&mut self) {
         let children: Vec<&mut Child> = self.members.iter_mut().filter_map(|member| member.child.as_mut()).collect();
         for child in &children {
-            // One may have ended by itself.
+            // A member may already have exited.
             kill_process(Pid::from_child(child), Signal::CONT).ok();
             kill_process(Pid::from_child(child), Signal::TERM).ok();
         }
@@ -179,7 +179,7 @@ impl Members {
         }
         self.members.iter_mut().for_each(|member| member.child = None);
         if self.temporary {
-            // What stays is in the system's directory for such things.
+            // If this fails, the files are only left in the system's temporary directory.
             std::fs::remove_dir_all(&self.root).ok();
         }
     }

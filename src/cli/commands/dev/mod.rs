@@ -1,8 +1,8 @@
-//! `dev`: a cluster to play with, in one command, and a prompt that does to its members what life does.
+//! `dev`: starts a throwaway cluster with one command, and offers a prompt to kill, pause and partition its members.
 //!
-//! Invariants: every member is a process of its own, started as any operator would; what it is told of
-//! its peers leads through `links`, which can be cut; all of them end with this process, whichever way
-//! that is asked to end or is ended (on Linux), and a directory that was not named goes with them when it was asked.
+//! Invariants: every member is a separate process, started as an operator would start it. Its peer addresses lead
+//! through `links`, which can be cut. All members exit with this process, whether it is asked to stop or (on Linux)
+//! killed. A temporary data directory is deleted when it is asked to stop.
 
 mod links;
 mod members;
@@ -25,7 +25,7 @@ pause N      stop it where it is (SIGSTOP)         resume N     let it go on
 partition N  cut it off from the others            heal N       and put it back
 leader       who leads        status   how all do        quit (or end of input)";
 
-/// What is asked for at the prompt.
+/// A command typed at the prompt.
 #[derive(Debug, PartialEq, Eq)]
 enum Order {
     Kill(usize),
@@ -68,7 +68,7 @@ fn order(line: &str, members: usize) -> Result<Order, String> {
 }
 
 pub(in crate::cli) fn run(args: &Dev, out: &mut Out) -> Result<(), CliError> {
-    // The links are carried while this thread waits for its user.
+    // Worker threads forward peer traffic while this thread blocks on user input.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
     let _inside = runtime.enter();
@@ -82,7 +82,7 @@ pub(in crate::cli) fn run(args: &Dev, out: &mut Out) -> Result<(), CliError> {
     result
 }
 
-/// Ctrl-C and SIGTERM end the members too.
+/// Stops the members and exits on Ctrl-C or SIGTERM.
 #[expect(clippy::disallowed_methods, reason = "the main thread waits for a line, which may never come")]
 fn end_with_signals(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Result<(), CliError> {
     let listen = |kind| signal(kind).map_err(|error| CliError::io("signal handlers", &error));
@@ -127,7 +127,7 @@ fn play(args: &Dev, out: &mut Out, members: &Mutex<Members>, links: &Links) -> R
     }
 }
 
-/// What there is to say when it is done.
+/// Executes a prompt command and returns the text to print.
 fn carry_out(order: &Order, members: &mut Members, links: &Links) -> Result<String, String> {
     let name = |n: &usize| format!("n{}", n + 1);
     match order {

@@ -1,6 +1,7 @@
-//! A file that follows a template, and whoever is to hear of it.
+//! Keeps a file rendered from a template, and notifies a program when it changes.
 //!
-//! Invariant: the file is whole at any time. What cannot be filled or written leaves it as it was, and is said.
+//! Invariant: the file is always complete. If rendering or writing fails, the file stays as it was and the error is
+//! reported.
 
 use super::super::transfer::Target;
 use super::roster::Roster;
@@ -17,9 +18,9 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::sync::watch;
 
-/// Many changes in a row are not waited for longer than so many times the pause that ends them.
+/// A burst of changes delays rendering by at most this many debounce intervals.
 const DEBOUNCE_MAX: u32 = 10;
-/// Until a program is told again that could not be told.
+/// Initial delay before a failed notification is retried.
 const AGAIN: Duration = Duration::from_secs(1);
 const AGAIN_MAX: Duration = Duration::from_secs(60);
 
@@ -31,7 +32,7 @@ pub(super) struct Kept<'a> {
 }
 
 impl Kept<'_> {
-    /// Without end.
+    /// Re-renders the file after each change and notifies the program. Returns only with an error.
     pub(super) async fn follow(&self, mut rosters: watch::Receiver<Option<Roster>>) -> CliError {
         let mut again = AGAIN;
         let mut is_due = false;
@@ -56,7 +57,7 @@ impl Kept<'_> {
         }
     }
 
-    /// Waits for changes to come to an end, or until a program is due; false if there will be none.
+    /// Waits until a burst of changes has settled, or until `due` elapses. Returns false if the channel is closed.
     async fn change(&self, rosters: &mut watch::Receiver<Option<Roster>>, due: Option<Duration>) -> bool {
         let first = match due {
             Some(due) => tokio::time::timeout(due, rosters.changed()).await,
@@ -79,12 +80,12 @@ impl Kept<'_> {
         }
     }
 
-    /// Once, and tells whoever is to know.
+    /// Renders the file once, and notifies the program if it changed.
     pub(super) async fn once(&self, roster: &Roster) -> Result<(), CliError> {
         if self.fill(roster)? { self.notify().await } else { Ok(()) }
     }
 
-    /// Whether the file is another now.
+    /// Renders the template into the file. Returns whether the file changed.
     fn fill(&self, roster: &Roster) -> Result<bool, CliError> {
         for name in &self.args.services {
             let count = roster.of(name).count();
@@ -96,7 +97,7 @@ impl Kept<'_> {
             }
         }
         let text = template::filled(self.template, &self.args.services, roster)?;
-        // The file itself is replaced, not a link to it.
+        // Replace the target of a symlink, not the link itself.
         let file = std::fs::canonicalize(self.file).unwrap_or_else(|_| PathBuf::from(self.file));
         if std::fs::read(&file).is_ok_and(|there| there == text.as_bytes()) {
             return Ok(false);
@@ -106,7 +107,7 @@ impl Kept<'_> {
         target.bytes(text.as_bytes())?;
         target.publish()?;
         if let Some(former) = former {
-            // Only root can give it back to somebody else.
+            // Only root can restore another user's ownership, so a failure is ignored.
             std::os::unix::fs::chown(&file, Some(former.uid()), Some(former.gid())).ok();
         }
         Ok(true)

@@ -11,7 +11,7 @@ const FIRST_STAND_IN: u32 = 0xf_0000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Mask {
-    /// Sorted. A character's position is the offset of its stand-in.
+    /// The characters to mask, sorted. A character's index is the offset of its stand-in.
     special: Vec<char>,
 }
 
@@ -54,7 +54,7 @@ impl Mask {
     }
 }
 
-/// Changes every string in `value`, names included.
+/// Applies `change` to every string in `value`, including object keys.
 fn map_texts(value: &Value, change: &mut dyn FnMut(&str) -> String) -> Value {
     match value {
         Value::String(text) => change(text).into(),

@@ -1,7 +1,7 @@
-//! Who is registered, and the same again after each change.
+//! Lists the registered instances and keeps that list up to date.
 //!
-//! Invariant: what is published was so at one revision. While no member answers nothing is published: an outage never looks
-//! like services that have gone.
+//! Invariant: every published list is the state at one revision. Nothing is published while no member responds, so an
+//! outage never looks as if the services had disappeared.
 
 use super::super::may_pass;
 use crate::cli::instance::{Instance, SERVICES};
@@ -14,14 +14,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// One request waits so long for a change. Then it is asked whether this member is still one of the cluster.
+/// How long one request waits for a change. After that, we check that the member is still in touch with the cluster.
 const CHANGE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Roster {
     pub(super) revision: i64,
-    /// By their keys.
+    /// The instances, by key.
     pub(super) instances: BTreeMap<Vec<u8>, Instance>,
 }
 
@@ -36,12 +36,12 @@ impl Roster {
         Document { revision: self.revision, items: self.instances.values().collect() }
     }
 
-    /// Those of a service that have an address.
+    /// Returns the instances of a service that have an address.
     pub(super) fn of<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Instance> {
         self.instances.values().filter(move |instance| instance.name == service && instance.address.is_some())
     }
 
-    /// Whether that makes a difference.
+    /// Adds or updates an instance, or drops it if the entry is invalid. Returns whether the roster changed.
     fn put(&mut self, entry: &Entry) -> bool {
         let key = entry.key_bytes();
         match Instance::read(&key, &entry.value_bytes()) {
@@ -67,7 +67,7 @@ struct Event {
     entry: Entry,
 }
 
-/// One request for each service of these names; for all services if there is none.
+/// Returns one list request per named service, or one for all services if `names` is empty.
 pub(super) fn requests(names: &[String]) -> Vec<Request> {
     let list = |prefix: &String| Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
     prefixes(names).iter().map(list).collect()
@@ -104,7 +104,7 @@ impl Services<'_> {
         Ok(roster)
     }
 
-    /// Publishes the present state and each that follows; ends only if it is refused for good.
+    /// Publishes the current state and every later one. Returns only on a permanent error.
     pub(super) async fn follow(&self, published: &watch::Sender<Option<Roster>>) -> Result<Infallible, Error> {
         let mut roster: Option<Roster> = None;
         let mut is_away = false;
@@ -126,7 +126,7 @@ impl Services<'_> {
                         published.send_replace(roster.clone());
                     }
                 }
-                // What came between is not there any more.
+                // The missed changes were compacted, so list again.
                 Err(error) if error.kind() == Kind::Compacted && roster.is_some() => roster = None,
                 Err(error) if may_pass(&error) => {
                     if !std::mem::replace(&mut is_away, true) {
@@ -139,7 +139,7 @@ impl Services<'_> {
         }
     }
 
-    /// Brings it up to the next change; false if there was none.
+    /// Waits for the next changes and applies them. Returns whether the roster changed.
     async fn next(&self, roster: &mut Roster) -> Result<bool, Error> {
         let request = Request::new(Method::Get, "/v1/watch")
             .with("after", roster.revision.to_string())
@@ -157,7 +157,7 @@ impl Services<'_> {
         }
         roster.revision = changes.revision;
         if changes.events.is_empty() {
-            // A member that has lost the others has nothing to tell. One that has not answers this.
+            // A partitioned member also reports no events. Only a member in touch with the cluster can serve this read.
             let confirm = Request::new(Method::Get, "/v1/kv").with("prefix", &prefixes[0]).flag("count_only", true);
             self.client.send(&confirm).await?;
         }

@@ -1,7 +1,7 @@
-//! Filling a template with who is registered. The only home of minijinja.
+//! Renders a template with the registered instances. This is the only module that uses minijinja.
 //!
-//! Invariant: text that somebody has registered gets into a file as such. What is no plain word is printed only by a
-//! template that says how: otherwise a quote or a semicolon in it would write directives of its own.
+//! Invariant: registered text reaches the file only as data. Anything but a plain word is printed only if the template
+//! says how to escape it. Otherwise a quote or a semicolon in it could inject directives.
 //!
 //! minijinja cannot track where a string came from, so the template is first rendered with the special characters in
 //! `meta` masked. Filters such as `quote` take the mask off. The real rendering may print such a character only in a
@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The text of a template: it is read anew each time, so that it can be changed.
+/// Renders the template at `path`. The file is read on every call, so it can be edited at any time.
 pub(super) fn filled(path: &Path, names: &[String], roster: &Roster) -> Result<String, CliError> {
     let name = path.display().to_string();
     let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
@@ -33,7 +33,7 @@ fn told(name: &str, error: &Error) -> String {
 }
 
 fn render(name: &str, source: &str, names: &[String], roster: &Roster) -> Result<String, Error> {
-    // Also those that have nobody, or a template would fail with their last instance.
+    // Include services without instances, or a template would fail when the last instance goes away.
     let services: Services<'_> = names.iter().map(|name| (name.as_str(), roster.of(name).cloned().collect())).collect();
     let mask = Mask::new(services.values().flatten().map(|instance| &instance.meta));
     let intended = if mask.is_empty() { BTreeSet::new() } else { render_masked(source, services.clone(), &mask)? };
@@ -64,7 +64,7 @@ fn new_environment<'a>() -> Result<Environment<'a>, Error> {
     environment
         .set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?);
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-    // By default the file's name would decide.
+    // By default, the file name would select the escaping.
     environment.set_auto_escape_callback(|_| AutoEscape::None);
     Ok(environment)
 }
@@ -108,7 +108,7 @@ fn add_unmasking_filters(environment: &mut Environment<'_>, mask: &Mask) {
     });
 }
 
-/// A string as nginx, HAProxy and many others read it.
+/// Quotes a string in the syntax of nginx, HAProxy and many others.
 fn quote(text: String) -> Value {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');

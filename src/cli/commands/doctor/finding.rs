@@ -1,25 +1,25 @@
-//! What is told: a finding says what is wrong, where, and what to do.
+//! The findings of `doctor`. Each says what is wrong, where, and what to do.
 
 use serde::{Serialize, Serializer};
 
-/// In order of urgency.
+/// The urgency of a finding, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Level {
-    /// Something does not work, or will not in a moment.
+    /// Something is broken, or about to break.
     Now,
-    /// It works, and something should be done about it.
+    /// It still works, but needs attention.
     Soon,
-    /// Good to know; nothing needs doing.
+    /// For information only. No action is needed.
     Note,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
     pub(super) level: Level,
-    /// Stable, for programs.
+    /// The name of the check. It is stable, so scripts can rely on it.
     pub(super) check: &'static str,
-    /// Whom it concerns; none: the cluster.
+    /// The affected members. Empty if the finding concerns the whole cluster.
     pub(super) members: Vec<String>,
     pub(super) problem: String,
     pub(super) advice: String,
@@ -27,7 +27,7 @@ pub(super) struct Finding {
     pub(super) command: String,
 }
 
-/// There is not always one.
+/// Serializes an empty command as null.
 fn or_null<S: Serializer>(command: &str, to: S) -> Result<S::Ok, S::Error> {
     if command.is_empty() { to.serialize_none() } else { to.serialize_str(command) }
 }
@@ -51,7 +51,7 @@ impl Finding {
     }
 }
 
-/// `n1`, `n1 and n2`, `n1, n2 and n3`.
+/// Joins names as `n1`, `n1 and n2`, or `n1, n2 and n3`.
 pub(super) fn and<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
     match names.split_last() {

@@ -1,4 +1,4 @@
-//! From what was seen to what should be done. Everything here follows from its argument alone.
+//! Turns the collected facts into findings. Every check is a pure function of its argument.
 
 mod care;
 mod reach;
@@ -38,7 +38,7 @@ const CHECKS: &[Check] = &[
     care::bugs,
 ];
 
-/// The most urgent first.
+/// Runs all checks and returns the findings, most urgent first.
 pub(super) fn judge(examined: &Examined) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(examined)).collect();
     findings.sort_by_key(|finding| finding.level);

@@ -1,4 +1,5 @@
-//! Asks every member for what it knows of itself, twice with a pause between: some things only count if they last.
+//! Collects each member's status and metrics twice, with a pause in between, because some problems only count if they
+//! persist.
 
 use super::members::{Found, Known, Place, Silent, Stranger, View, unless_denied, view};
 use super::page::Page;
@@ -16,32 +17,32 @@ use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// All that is judged.
+/// All facts collected about the cluster: the input of `judge`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Examined {
     pub(super) view: View,
     pub(super) members: Vec<Member>,
-    /// Endpoints of whom nobody knows which members they are.
+    /// Endpoints that did not respond and match no known member.
     pub(super) silent: Vec<Silent>,
     pub(super) strangers: Vec<Stranger>,
     pub(super) has_authentication: bool,
-    /// Users, and claims of the identity provider, that have the ready role `operator`.
+    /// Users and OIDC claims that have the built-in role `operator`.
     pub(super) operators: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
     pub(super) known: Known,
-    /// After the pause, as `known` before it.
+    /// The member's lag after the pause. `known` has the lag before it.
     pub(super) lag_later: Option<u64>,
     pub(super) own: Option<Own>,
-    /// Why there is nothing of its own.
+    /// The reason why `own` is missing.
     pub(super) silence: String,
     /// The id of another cluster that answers at this member's client URL.
     pub(super) other_cluster: Option<String>,
 }
 
-/// What a member says of itself.
+/// The status, settings and metrics that a member reports about itself.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Own {
     pub(super) status: Status,
@@ -49,7 +50,7 @@ pub(super) struct Own {
     pub(super) before: Page,
     pub(super) after: Page,
     pub(super) clock: Reading,
-    /// What `/readyz` says of its backups.
+    /// The backup warning from `/readyz`, if any.
     pub(super) backup_trouble: String,
 }
 
@@ -62,7 +63,7 @@ pub(super) struct Status {
     pub(super) leader: Option<String>,
     pub(super) is_leader: bool,
     pub(super) feature_level: u32,
-    /// 0 for a release that does not tell it.
+    /// The highest supported feature level, or 0 if the member's release does not report it.
     pub(super) feature_level_max: u32,
     pub(super) db_bytes: u64,
     pub(super) db_bytes_in_use: u64,
@@ -92,11 +93,11 @@ pub(super) struct Setting {
     pub(super) source: String,
 }
 
-/// A member's clock against the time that this host counts from some moment on: only how members differ means anything.
+/// The offset of a member's clock from this host's monotonic clock. Only differences between members are meaningful.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Reading {
     pub(super) ahead_ms: i64,
-    /// The answer was that long on its way, one way or the other.
+    /// The uncertainty of the offset in either direction: half the round-trip time.
     pub(super) error_ms: i64,
 }
 
@@ -111,7 +112,7 @@ impl Own {
 }
 
 impl Examined {
-    /// Those that answered.
+    /// Returns the members that responded, with their reports.
     pub(super) fn own(&self) -> impl Iterator<Item = (&str, &Own)> {
         self.members.iter().filter_map(|member| Some((member.known.name.as_str(), member.own.as_ref()?)))
     }
@@ -125,8 +126,10 @@ impl Examined {
     }
 }
 
+/// Examines all members that were found.
+///
 /// # Errors
-/// Whoever asks may not see the settings.
+/// The user is not allowed to read the settings.
 pub(super) async fn look(session: &Session, found: Found) -> Result<Examined, CliError> {
     let Found { view: first, places, silent, strangers } = found;
     let members = join_all(places.iter().map(|place| member(session, place, &first.id))).await;
@@ -147,7 +150,7 @@ pub(super) async fn look(session: &Session, found: Found) -> Result<Examined, Cl
     Ok(Examined { view: first, members, silent, strangers, has_authentication, operators })
 }
 
-/// Returns nobody if the member is too old to tell.
+/// Returns the users and OIDC claims with the role `operator`, or nothing if the member is too old to list them.
 async fn list_operators(session: &Session, endpoint: &Endpoint) -> Vec<String> {
     let request = ask_who(&json!({"action": "operate"})).with("ns", "default");
     let found: Value =
@@ -195,7 +198,7 @@ async fn own(session: &Session, endpoint: &Endpoint, first: Reading) -> Result<O
     let (after, again) = join(page(), status(session, endpoint)).await;
     let (status, second) = again?;
     let backup_trouble = if status.alarms.iter().any(|alarm| alarm == "backup-behind") {
-        // A member that is not ready says so, too.
+        // A member that is not ready sends the same text in its error response.
         let told = match ask("/readyz?verbose").await {
             Ok(answer) => String::from_utf8_lossy(&answer.body).into_owned(),
             Err(error) => error.problem().map(|problem| problem.document.clone()).unwrap_or_default(),
@@ -216,7 +219,7 @@ async fn status(session: &Session, endpoint: &Endpoint) -> Result<(Status, Readi
     let status: Status = answer.json()?;
     let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
     let at = status.time.as_deref().and_then(parse_moment).and_then(|at| i64::try_from(at).ok());
-    // A release that does not tell its time is not compared.
+    // A member whose release does not report its time is left out of the comparison.
     let reading = at.map_or(Reading { ahead_ms: 0, error_ms: i64::MAX }, |at| Reading {
         ahead_ms: at - millis((asked + answered) / 2),
         error_ms: millis((answered.saturating_sub(asked)) / 2) + 1,

@@ -1,5 +1,5 @@
-//! Whom a command asks that is about all members: those that were named, and the others where they say that clients
-//! find them.
+//! Finds an endpoint for each member, for commands that query all of them: the endpoint that the user named, or else
+//! the member's advertised client URL.
 
 use crate::cli::exit::CliError;
 use crate::cli::session::Session;
@@ -32,14 +32,14 @@ pub(in crate::cli::commands) struct Known {
     pub(in crate::cli::commands) lag_entries: Option<u64>,
 }
 
-/// Where a member is asked, or why it is not.
+/// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
 pub(in crate::cli::commands) struct Place {
     pub(in crate::cli::commands) member: Known,
     pub(in crate::cli::commands) endpoint: Result<Endpoint, String>,
 }
 
-/// All members that there are, and endpoints that were named and do not answer, with what they say instead.
+/// All members of the cluster, and the named endpoints that did not respond or belong to another cluster.
 #[derive(Debug, Default)]
 pub(in crate::cli::commands) struct Found {
     pub(in crate::cli::commands) view: View,
@@ -60,7 +60,7 @@ pub(in crate::cli::commands) struct Silent {
 pub(super) struct Stranger {
     pub(super) url: String,
     pub(super) cluster_id: String,
-    /// Whether a cluster has told it that it runs at a member's address.
+    /// Whether it has the `wrong-cluster` alarm: a cluster has told it that it runs at a member's address.
     pub(super) is_misplaced: bool,
 }
 
@@ -86,7 +86,7 @@ impl Who {
     }
 }
 
-/// With what it takes, if that is what was missing.
+/// Adds the hint `needs` if the error is a denial.
 pub(in crate::cli::commands) fn advised(error: CliError, needs: &str) -> CliError {
     match &error {
         CliError::Client(denied) if denied.kind() == Kind::Denied => error.advised(needs.to_owned()),
@@ -94,8 +94,10 @@ pub(in crate::cli::commands) fn advised(error: CliError, needs: &str) -> CliErro
     }
 }
 
+/// Queries the named endpoints and finds all members of their cluster.
+///
 /// # Errors
-/// Whoever asks may not.
+/// The user is denied access.
 pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, CliError> {
     let status = Request::new(Method::Get, "/v1/status");
     let named = session.client.endpoints();
@@ -113,7 +115,7 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
             Err(error) => silent.push(Silent { url: endpoint.base().to_owned(), why: unless_denied(error)? }),
         }
     }
-    // Who is cut off takes the others for lost.
+    // Prefer the leader's view: a partitioned member considers the others unreachable.
     here.sort_by_key(|Responder { who, .. }| (!who.is_leader, who.leader.is_none()));
     let mut view = choose_cluster(session, &here).await?;
     for member in &mut view.members {
@@ -121,7 +123,7 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
             member.client_url = url;
         }
     }
-    // Another store at a lost member's address has other users. Any other denial is the cluster's.
+    // Another cluster at an unreachable member's address has different users. Any other denial comes from our cluster.
     let is_lost =
         |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
     if let Some((_, denial)) = denials.into_iter().find(|(endpoint, _)| !is_lost(endpoint.base())) {
@@ -149,7 +151,8 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
     Ok(Found { view, places, silent, strangers })
 }
 
-/// Without `advertise-client`, a member that listens on all addresses advertises `0.0.0.0`. Its peer host reaches it.
+/// Replaces a wildcard host in the client URL with the peer host. Without `advertise-client`, a member that listens on
+/// all addresses advertises `0.0.0.0`.
 pub(super) fn resolve_wildcard(client_url: &str, peer_url: &str) -> Option<String> {
     let (scheme, address) = client_url.split_once("://")?;
     let address = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified())?;
@@ -174,7 +177,7 @@ async fn choose_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<
     Ok(largest)
 }
 
-/// What the first of them says that answers.
+/// Returns the cluster view of the first endpoint that responds.
 pub(in crate::cli::commands) async fn view(
     session: &Session,
     endpoints: impl Iterator<Item = &Endpoint>,
@@ -189,10 +192,10 @@ pub(in crate::cli::commands) async fn view(
     Ok(None)
 }
 
-/// What is said of a member that does not answer. Who may not ask one may ask none.
+/// Returns the text that explains why a member did not respond.
 ///
 /// # Errors
-/// That.
+/// The request was denied. A user denied by one member is denied by all.
 pub(in crate::cli::commands) fn unless_denied(error: Error) -> Result<String, CliError> {
     match (&error, error.kind()) {
         (_, Kind::Denied) => Err(error.into()),
@@ -215,7 +218,7 @@ fn advertised_endpoint(session: &Session, member: &Known, silent: &[Silent]) -> 
     if is_secret && url.starts_with("http://") && session.client.endpoints().iter().any(|named| named.tls().is_some()) {
         return Err("it is said to speak no TLS, and would be shown who asks".to_owned());
     }
-    // The client has what it needs for TLS from the endpoints that were named.
+    // The client already has its TLS configuration from the named endpoints.
     let endpoint = Endpoint::parse_all([url].into_iter(), &ClientFiles::default());
     endpoint.map_err(|error| error.to_string())?.pop().ok_or_else(String::new)
 }

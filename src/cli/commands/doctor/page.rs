@@ -1,8 +1,8 @@
-//! A member's `/metrics`, as far as it is looked at here.
+//! A minimal parser for a member's `/metrics`.
 
 use std::collections::BTreeMap;
 
-/// Samples by name and labels, as they are written.
+/// Sample values, keyed by name and labels exactly as they appear in the text.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Page(BTreeMap<String, f64>);
 
@@ -12,23 +12,23 @@ impl Page {
         Self(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
     }
 
-    /// 0 for what this member does not count.
+    /// Returns a sample's value, or 0 if the member does not report it.
     pub(super) fn value(&self, name: &str) -> f64 {
         self.0.get(name).copied().unwrap_or(0.0)
     }
 
-    /// All samples of a name whose labels have each of these.
+    /// Sums the samples of a metric that have all of these labels.
     pub(super) fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let of_name = self.0.range(name.to_owned()..).take_while(|(sample, _)| sample.starts_with(name));
         of_name.filter(|(sample, _)| labels.iter().all(|label| sample.contains(label))).map(|(_, value)| value).sum()
     }
 
-    /// The number of a histogram's observations.
+    /// Returns the number of observations in a histogram.
     pub(super) fn count(&self, histogram: &str) -> f64 {
         self.value(&format!("{histogram}_count"))
     }
 
-    /// `bound` must be the bound of one of the histogram's buckets.
+    /// Returns the number of observations above `bound`, which must be one of the histogram's bucket bounds.
     pub(super) fn count_above(&self, histogram: &str, bound: &str) -> f64 {
         self.count(histogram) - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}"))
     }

@@ -1,8 +1,9 @@
-//! The source's users and roles.
+//! Copies the source's users and roles.
 //!
-//! No etcd gives out a password, or its hash: a user that is made here gets one that nobody knows, to be set by root;
-//! only whom the import itself logs in as is known. Invariants: who and what was here before stays as it was; what
-//! was made here is what is there at the cut-over, so that a right taken away there meanwhile is gone here, too.
+//! etcd never reveals passwords or their hashes, so a copied user gets a random password that root must replace. Only
+//! the password of the user that the import logs in as is known. Invariants: users and roles that already existed in
+//! the target are not changed. Those that the import created match the source at the cut-over, so a permission revoked
+//! there in the meantime is revoked in the target too.
 
 use super::clusters::Clusters;
 use crate::cli::exit::CliError;
@@ -20,17 +21,17 @@ const ROOT: &str = "root";
 
 #[derive(Debug, Default)]
 pub(super) struct Accounts {
-    /// Made here by this import.
+    /// The users that this import created in the target. `roles` is the same for roles.
     users: BTreeSet<String>,
     roles: BTreeSet<String>,
-    /// Not wanted.
+    /// Whether users and roles are skipped (`--without-users`).
     without: bool,
-    /// As whom the import has logged in there.
+    /// The import's login on the source.
     login: Login,
     pub(super) told: Told,
 }
 
-/// What became of whom.
+/// The outcome for each user and role.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Told {
     pub(super) users: Vec<UserTold>,
@@ -55,11 +56,11 @@ pub(super) struct RoleTold {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Outcome {
     Copied,
-    /// Copied, but for its password.
+    /// Copied without its password.
     NeedsPassword,
-    /// It was here before, and is as there.
+    /// Already existed in the target, with the same rights as in the source.
     Kept,
-    /// It was here before, and has other rights than there.
+    /// Already existed in the target, with different rights.
     Differs,
 }
 
@@ -75,7 +76,7 @@ impl Outcome {
 }
 
 impl Accounts {
-    /// A password counts as known only if it was taken there.
+    /// The login's password counts as known only if the source accepted it.
     pub(super) fn new(without: bool, login: Login, logged_in: bool) -> Self {
         let login = if logged_in { login } else { Login::Nobody };
         Self { without, login, ..Self::default() }
@@ -88,7 +89,7 @@ impl Accounts {
         }
     }
 
-    /// Everybody, and who needs a password.
+    /// Prints a table of all users and roles, and how many users need a password.
     pub(super) fn tell(self, out: &mut Out) -> Result<(), CliError> {
         let unset = self.told.needing_passwords();
         let rows = self.told.rows();
@@ -130,13 +131,13 @@ fn index_by_range(permissions: Vec<Permission>) -> Permissions {
     permissions.into_iter().map(|one| ((one.key.clone(), one.range_end.clone()), one)).collect()
 }
 
-/// 256 bits that are told to nobody.
+/// Returns a random 256-bit password that is never shown.
 fn unknown() -> String {
     (0..4).map(|_| format!("{:016x}", SystemEntropy.next_u64())).collect()
 }
 
 impl Accounts {
-    /// Makes here what is there; called again, it follows what has changed there since.
+    /// Copies users and roles to the target. A later call applies what has changed in the source since.
     pub(super) async fn copy(&mut self, clusters: &mut Clusters) -> Result<(), CliError> {
         if self.without {
             return Ok(());

@@ -11,10 +11,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Why a pass did not go on.
+/// The reason why a pass stopped.
 #[derive(Debug)]
 pub(super) enum Halt {
-    /// Another pass repairs it.
+    /// Another pass can recover from this.
     Again(String),
     Failed(CliError),
 }

@@ -1,4 +1,5 @@
-//! Every key as it was at one revision, page by page, and the writes that both passes and changes come to.
+//! Copies every key at one revision, page by page, and batches the writes for both the copy and the changes that
+//! follow.
 
 use super::accounts::Accounts;
 use super::clusters::{Clusters, Halt};
@@ -13,14 +14,14 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A page is read whole into memory: about so many bytes of it are aimed at.
+/// Target size of a page, which is read into memory as a whole.
 const PAGE_BYTES: usize = 4 << 20;
 const PAGE_KEYS_FIRST: i64 = 100;
 const PAGE_KEYS_MAX: i64 = 10_000;
-/// What a transaction may have; etcd's limits are 128 operations and 1.5 MiB.
+/// Limits for one transaction. etcd's own limits are 128 operations and 1.5 MiB.
 pub(super) const TXN_WRITES_MAX: usize = 100;
 pub(super) const TXN_BYTES_MAX: usize = 1 << 20;
-/// A lease that ends again and again just when it is needed.
+/// Maximum attempts for a write whose leases keep expiring just before it.
 const LEASE_TRIES_MAX: u32 = 5;
 /// A cluster that has just formed needs a moment to reach the feature level at which its revision can be raised.
 const RAISE_TRIES_MAX: u32 = 6;
@@ -33,19 +34,20 @@ pub(super) struct Run {
     pub(super) leases: Leases,
     pub(super) accounts: Accounts,
     pub(super) until_synced: bool,
-    /// There may be keys here that the source does not have.
+    /// Whether the target may have keys that the source lacks, which must then be deleted.
     pub(super) sweep: bool,
     pub(super) copied: u64,
     pub(super) changes: u64,
 }
 
 impl Run {
-    /// Raises the revision here far above the source's, because clients that move over still hold the source's revisions.
+    /// Raises the target's revision far above the source's, because clients that move over still hold the source's
+    /// revisions.
     async fn raise_revision(&mut self) -> Result<(), Halt> {
         let (_, there) = self.clusters.source.call(Etcd::count).await?;
         let (_, here) = self.clusters.target.call(Etcd::count).await?;
         let wanted = there.saturating_add(REVISION_BUMP);
-        // An earlier pass, or an earlier import, has gone far enough.
+        // An earlier pass or import has already raised it enough.
         if here > wanted - REVISION_BUMP / 2 {
             return Ok(());
         }
@@ -72,7 +74,7 @@ impl Run {
         Ok(())
     }
 
-    /// Copies everything, users and roles first, and answers as of which revision.
+    /// Copies everything, starting with users and roles. Returns the source revision that was copied.
     pub(super) async fn copy(&mut self) -> Result<i64, Halt> {
         self.accounts.copy(&mut self.clusters).await?;
         self.raise_revision().await?;
@@ -114,7 +116,7 @@ impl Run {
         }
     }
 
-    /// Deletes what is here and not among the keys that are there.
+    /// Deletes the target's keys in this range that are not among the source's keys, `there`.
     async fn sweep_between(
         &mut self,
         mut start: Bytes,
@@ -136,7 +138,7 @@ impl Run {
         }
     }
 
-    /// Adds a write to those that are to go together, or lets these go first.
+    /// Adds a write to the batch. Flushes the batch first if it is full or already has that key.
     pub(super) async fn gather(&mut self, writes: &mut Vec<Write>, write: Write) -> Result<(), Halt> {
         let bytes: usize = writes.iter().map(Write::bytes).sum();
         let again = writes.iter().any(|known| known.key() == write.key());
@@ -147,7 +149,7 @@ impl Run {
         Ok(())
     }
 
-    /// Writes here what was read there, with the leases that it hangs on.
+    /// Writes a batch to the target, after copying the leases that its keys are attached to.
     pub(super) async fn write(&mut self, mut writes: Vec<Write>) -> Result<(), Halt> {
         if writes.is_empty() {
             return Ok(());
@@ -158,7 +160,7 @@ impl Run {
                     && *lease != 0
                     && !self.leases.copy(&mut self.clusters, *lease).await?
                 {
-                    // It has ended there, so that the key's deletion is among the changes to come.
+                    // The lease is gone in the source, so the key's deletion is among the changes still to come.
                     *lease = 0;
                 }
             }
@@ -185,7 +187,7 @@ fn shown(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
-/// The key right behind this one.
+/// Returns the smallest key that sorts after this one.
 fn behind(key: &[u8]) -> Bytes {
     let mut next = key.to_vec();
     next.push(0);

@@ -1,4 +1,4 @@
-//! The changes from the copied revision on, until the cut-over.
+//! Applies the source's changes from the copied revision until the cut-over.
 
 use super::clusters::Halt;
 use super::copy::{Run, TXN_BYTES_MAX, TXN_WRITES_MAX};
@@ -10,19 +10,19 @@ use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
 use crate::env::Clock;
 use std::time::Duration;
 
-/// Between looks at how far the source is, and at the leases.
+/// Interval for checking the source's progress and the leases.
 const LOOK: Duration = Duration::from_millis(500);
 const TOLD_EVERY: Duration = Duration::from_secs(10);
-/// Releases from which word on progress never overtakes events; there was a flaw before.
+/// The first etcd patch releases in which progress notifications never overtake events. Earlier ones had a bug there.
 const PROGRESS_HOLDS: &[(u32, u32, u32)] = &[(3, 4, 25), (3, 5, 8)];
 
-/// How far a finished import came.
+/// The revisions of the source and the target at the end of an import.
 pub(super) struct Ended {
     pub(super) source_revision: i64,
     pub(super) revision: i64,
 }
 
-/// How far both were when that was told last.
+/// The applied revision and the source's revision at the last progress report.
 #[derive(Default)]
 struct Told {
     applied: i64,
@@ -30,8 +30,9 @@ struct Told {
 }
 
 impl Told {
-    /// Whether nothing has come since then, although there was something to come: some releases of etcd lose sight
-    /// of a watcher that is slow while they compact, and never say anything to it again.
+    /// Records a progress report, and returns whether the watch must be recreated because nothing has arrived although
+    /// changes were pending. Some etcd releases lose track of a slow watcher during compaction and never send to it
+    /// again.
     fn anew(&mut self, applied: i64, there: i64) -> bool {
         let is_forgotten = applied == self.applied && applied < self.there;
         *self = Self { applied, there };
@@ -39,11 +40,11 @@ impl Told {
     }
 }
 
-/// Where following stands.
+/// The progress of following the source.
 struct State {
-    /// Every change up to this revision of the source is here.
+    /// Every change up to this source revision has been applied to the target.
     applied: i64,
-    /// To be reached: then it is synced, and may end.
+    /// The source revision to reach before the import counts as synced and may finish.
     goal: i64,
     synced: bool,
     cutting_over: bool,
@@ -123,7 +124,7 @@ impl Run {
         }
     }
 
-    /// From behind this revision.
+    /// Watches the source for changes after this revision.
     async fn watch(&mut self, revision: i64) -> Result<Changes, Halt> {
         let changes = self.clusters.source.retry(async |etcd| etcd.watch(revision + 1).await).await?;
         changes.map_err(|error| self.read_failed(error))
@@ -133,7 +134,7 @@ impl Run {
         Ok(self.clusters.source.call(Etcd::count).await?.1)
     }
 
-    /// Writes what was written there, whole revisions together as far as a transaction reaches; answers the last.
+    /// Applies events to the target, keeping each revision in one transaction if it fits. Returns the last revision.
     async fn apply(&mut self, events: Vec<Event>) -> Result<i64, Halt> {
         let count = events.len();
         let (mut last, mut writes) = (0, Vec::new());
@@ -167,7 +168,7 @@ impl Run {
     }
 }
 
-/// The revision of a change, and what it comes to here.
+/// Returns an event's revision and the write that reproduces it in the target.
 fn write_of(event: Event) -> Option<(i64, Write)> {
     let deleted = event.r#type == i32::from(EventType::Delete);
     let kv = event.kv?;

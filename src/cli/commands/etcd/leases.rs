@@ -1,8 +1,8 @@
-//! The source's leases, held here under the same ids for as long as they live there.
+//! Mirrors the source's leases in the target, under the same ids, for as long as they live in the source.
 //!
-//! A copied lease begins with the whole TTL that it was granted, since that is what its owner renews it to.
-//! Until the cut-over its owner renews it there, and so this does here; from then on the owner has a whole
-//! TTL to come over.
+//! A copied lease starts with its full granted TTL, since that is what its owner renews it to. Until the cut-over, the
+//! owner renews it in the source and the import renews it in the target. After that, the owner has one full TTL to move
+//! over.
 
 use super::clusters::{Clusters, Halt};
 use crate::client::etcd::{Etcd, Write};
@@ -10,12 +10,12 @@ use crate::env::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Between looks at which leases are due.
+/// Minimum interval between renewal rounds.
 const ROUND: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    /// The TTL in seconds of each, and when it is to be renewed.
+    /// The copied leases by id, each with its TTL in seconds and the time of its next renewal.
     held: BTreeMap<i64, (i64, Duration)>,
     next: Duration,
 }
@@ -25,7 +25,7 @@ impl Leases {
         self.held.len()
     }
 
-    /// All leases that there are, also those that no key hangs on yet.
+    /// Copies all leases, including those that have no keys yet.
     pub(super) async fn copy_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
         for id in list_living(clusters).await? {
             self.copy(clusters, id).await?;
@@ -34,7 +34,7 @@ impl Leases {
         Ok(())
     }
 
-    /// Has a lease here as it is there; false if it has ended there.
+    /// Copies a lease to the target unless it was copied already. Returns false if it is gone in the source.
     pub(super) async fn copy(&mut self, clusters: &mut Clusters, id: i64) -> Result<bool, Halt> {
         if self.held.contains_key(&id) {
             return Ok(true);
@@ -45,7 +45,7 @@ impl Leases {
         Ok(true)
     }
 
-    /// Renews what is due and lives there; ends what has ended there.
+    /// Renews the leases that are due, and revokes those that are gone in the source.
     pub(super) async fn renew_due(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
         let now = clusters.clock.monotonic();
         if now < self.next || self.held.values().all(|(_, due)| *due > now) {
@@ -62,7 +62,7 @@ impl Leases {
         self.renew(clusters, due).await
     }
 
-    /// Gives every lease its whole TTL, for its owner to come over.
+    /// Renews every lease, so that its owner has a full TTL to move over.
     pub(super) async fn renew_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
         let living = list_living(clusters).await?;
         for id in &living {
@@ -71,8 +71,8 @@ impl Leases {
         self.renew(clusters, living.into_iter().filter(|id| self.held.contains_key(id)).collect()).await
     }
 
-    /// After one of the leases of these writes was not known here: it has ended there, too, or another pass
-    /// is needed, since keys went with it.
+    /// Recovers after the target did not know a lease of these writes. Either the lease is gone in the source too, or
+    /// another pass is needed, because its keys were deleted with it.
     pub(super) async fn copy_again(&mut self, clusters: &mut Clusters, writes: &[Write]) -> Result<(), Halt> {
         for write in writes {
             let Write::Put { lease, .. } = write else { continue };
@@ -95,7 +95,7 @@ impl Leases {
             }
         }
         match ended.first() {
-            // Its keys are gone with it.
+            // The lease's keys were deleted with it.
             Some(id) => Err(Halt::Again(format!("lease {id:x} ended here before it was renewed"))),
             None => Ok(()),
         }

@@ -1,9 +1,9 @@
-//! `import --from-etcd`: copies a running etcd, then follows its changes until it is told to cut over.
+//! `import --from-etcd`: copies a running etcd, then follows its changes until the user cuts over.
 //!
-//! One pass is a copy at one revision and the changes from there on. Whenever that cannot go on without a
-//! gap (the etcd has compacted what comes next; a lease here has ended that lives there) another pass
-//! begins, which also deletes here what is not there. Invariants: what is written is what was read, so
-//! everything may be done again; it is never said to be synced before every change up to that revision is here.
+//! A pass is a copy at one revision plus the changes after it. If a pass cannot continue without a gap (the etcd has
+//! compacted the next changes, or a lease has expired in the target but lives in the source), a new pass starts, which
+//! also deletes the keys that the source lacks. Invariants: only what was read is written, so every step can be
+//! repeated. The import never reports being synced at a revision before every change up to it is applied.
 
 mod accounts;
 mod clusters;
@@ -28,7 +28,7 @@ use serde_json::json;
 
 const SOURCE_HINT: &str = "--from-etcd names a client URL of the etcd, such as http://10.0.0.1:2379";
 const TARGET_HINT: &str = "--endpoints names the cluster to import into; `tenure serve` starts one";
-/// Of passes that break off; more often than that it would not end by itself.
+/// Maximum number of passes. An import that is interrupted this often would not finish on its own.
 const PASSES_MAX: u32 = 20;
 
 pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args: &Import) -> Result<(), CliError> {

@@ -1,4 +1,4 @@
-//! Where the source is and who reads there, from flags, variables and URLs.
+//! Determines the source's endpoints and login from flags, environment variables and URLs.
 
 use crate::cli::args::Import;
 use crate::cli::credentials;
@@ -8,7 +8,7 @@ use crate::client::etcd::Login;
 use crate::net::tls::ClientFiles;
 use percent_encoding::percent_decode_str;
 
-/// A flag counts before what stands in a URL; the URLs name one user at most.
+/// Returns the source's endpoints and login. A flag overrides a user in a URL. The URLs may name at most one user.
 pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Login), CliError> {
     let mut endpoints = Vec::with_capacity(urls.len());
     let mut in_url: Option<String> = None;
@@ -43,10 +43,10 @@ pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Lo
     Ok((endpoints, Login::Password { name: login.name, password: login.untrimmed.unwrap_or(login.password) }))
 }
 
-/// The URL, and `NAME[:PASSWORD]` that stood in it. What belongs to a user never gets into an error.
+/// Splits `NAME[:PASSWORD]` off a URL and returns both parts. Errors never contain credentials.
 fn apart(url: &str) -> Result<(String, Option<String>), CliError> {
     let (scheme, rest) = url.split_once("://").map_or(("", url), |(scheme, rest)| (scheme, rest));
-    // A slash ends what may name a user.
+    // The user part can only come before the first slash.
     let authority = rest.split('/').next().unwrap_or(rest);
     let Some((user, host)) = authority.rsplit_once('@') else { return Ok((url.to_owned(), None)) };
     let plain = |part: &str| {

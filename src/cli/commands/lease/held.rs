@@ -1,7 +1,7 @@
-//! Requests about leases, and holding one: a member keeps the lease alive for as long as our connection lives, so it ends
-//! with this process however that ends.
+//! Lease requests, and holding a lease: a member keeps it alive for as long as our connection is open, so it ends with
+//! this process, however that exits.
 //!
-//! Invariant: who holds it hears in time that a member does not renew it any more, and can still go to another.
+//! Invariant: the holder learns that a member has stopped renewing early enough to switch to another member.
 
 use crate::cli::exit::CliError;
 use crate::cli::output::shown;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 pub(super) const LEASES: &str = "/v1/leases";
-/// How long whoever ends may wait for that to be known: the connection's end and the TTL do the same.
+/// How long to wait for a revoke on exit. The closed connection or the TTL ends the lease anyway.
 const REVOKE_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Deserialize)]
@@ -25,7 +25,7 @@ pub(super) struct Lease {
     pub(super) keys: Option<Vec<Entry>>,
 }
 
-/// What a member says of a lease that it holds.
+/// One line of the stream that a member sends while it holds a lease.
 #[derive(Debug, Deserialize)]
 pub(super) struct Line {
     pub(super) r#type: String,
@@ -33,12 +33,13 @@ pub(super) struct Line {
     pub(super) code: Option<String>,
 }
 
-/// Why a lease is not held any more.
+/// The reason why a lease is no longer held.
 #[derive(Debug)]
 pub(in crate::cli::commands) enum Loss {
-    /// It has ended, and what hung on it is gone.
+    /// The lease has ended, and its keys are deleted.
     Ended,
-    /// This member does not renew it: it lives for a moment, unless the member takes us for gone.
+    /// This member has stopped renewing it. The lease lives a little longer, unless the member considers us
+    /// disconnected.
     Left,
     Failed(Error),
 }
@@ -74,9 +75,9 @@ pub(in crate::cli::commands) fn hold_request(id: &str, every: Option<Duration>, 
     request.streaming()
 }
 
-/// Holds a lease by this request, until that fails.
+/// Holds a lease with this request until that fails, and returns why.
 pub(in crate::cli::commands) async fn held(client: &Client, request: &Request, ttl: Duration) -> Loss {
-    // A member renews at the latest after half of the TTL. The rest is for going elsewhere.
+    // A member renews after half the TTL at the latest. The last third is left for switching to another member.
     let patience = ttl * 2 / 3;
     let mut lines = match tokio::time::timeout(patience / 2, client.open(request)).await {
         Ok(Ok(stream)) => Lines::new(stream),
@@ -106,9 +107,9 @@ pub(in crate::cli::commands) async fn held(client: &Client, request: &Request, t
     }
 }
 
-/// Ends a lease, with what hangs on it.
+/// Revokes a lease, which deletes its keys. Errors are ignored.
 pub(in crate::cli::commands) async fn revoked(client: &Client, id: &str) {
     let request = Request::new(Method::Delete, format!("{LEASES}/{id}"));
-    // Whoever cannot be told finds out by the TTL.
+    // If no member can be reached, the lease expires with its TTL.
     tokio::time::timeout(REVOKE_MAX, client.send(&request)).await.ok();
 }

@@ -1,4 +1,4 @@
-//! `lease hold … -- COMMAND`: a lease, and keys on it, that are there while a command runs.
+//! `lease hold … -- COMMAND`: keeps a lease and its keys alive while a command runs.
 
 use super::held::{Lease, Loss, grant_request, held, hold_request, lease_path, revoked};
 use crate::cli::args::{Assigned, LeaseHold};
@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use std::time::Duration;
 
 const TTL: Duration = Duration::from_secs(15);
-/// Between two attempts to hold it. By then a member that takes us for gone has ended it.
+/// Pause between attempts to hold the lease. By then, a member that considers us disconnected has revoked it.
 const PAUSE: Duration = Duration::from_millis(300);
 
 pub(super) async fn run(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
@@ -53,7 +53,7 @@ struct Kept<'a> {
 }
 
 impl Kept<'_> {
-    /// Stores all keys of the command line, at one revision.
+    /// Stores all `--put` keys in one transaction.
     async fn put(&self) -> Result<(), Error> {
         if self.args.put.is_empty() {
             return Ok(());
@@ -63,7 +63,7 @@ impl Kept<'_> {
         self.client.send(&self.args.fence.guard(request)).await.map(drop)
     }
 
-    /// Whatever happens to members, for as long as the command runs.
+    /// Keeps the lease alive across member failures, and grants it again if it has ended. Never returns.
     async fn alive(&self) -> std::convert::Infallible {
         let ttl = Duration::from_millis(self.lease.ttl_ms);
         let request = hold_request(&self.lease.id, self.args.every, self.args.keep);
@@ -99,12 +99,12 @@ impl Kept<'_> {
         }
     }
 
-    /// Under the id that the command knows.
+    /// Grants the lease again, under the id that the command knows, and stores its keys.
     async fn again(&self, ttl: Duration) -> Result<(), Error> {
         let Lease { id, name, metadata, .. } = self.lease;
         let request = grant_request(ttl, name.as_deref(), Some(id), metadata.clone());
         match self.client.send(&self.args.fence.guard(request)).await {
-            // An answer was lost.
+            // An earlier grant succeeded, but its response was lost.
             Err(error) if error.problem().is_some_and(|problem| problem.code == "lease-exists") => {}
             granted => drop(granted?),
         }

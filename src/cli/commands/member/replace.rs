@@ -15,9 +15,9 @@ use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const AS_SERVICE: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
-/// What the change itself may take, besides the wait for the learner.
+/// Time allowed for the membership change itself, in addition to the wait for the learner.
 pub(super) const CHANGE: Duration = Duration::from_secs(10);
-/// Somebody has to go to the host and type the command.
+/// The default wait is long because someone has to go to the host and type the command.
 const WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
 /// One request waits at most this long, which is below the idle timeouts of proxies.

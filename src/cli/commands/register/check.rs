@@ -1,6 +1,6 @@
-//! Whether a service is healthy: by HTTP or by a mere connection, again and again.
+//! Periodic health checks of a service, by HTTP request or TCP connect.
 //!
-//! Invariant: each check has a connection of its own, and a time by which it is over.
+//! Invariant: each check has its own connection and a timeout.
 
 use crate::cli::args::Register;
 use crate::cli::exit::CliError;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-/// Between two checks before the first that passes.
+/// Maximum interval between checks until the first one passes.
 const STARTING: Duration = Duration::from_millis(500);
 const EVERY_MIN: Duration = Duration::from_millis(100);
 
@@ -21,7 +21,7 @@ pub(super) enum Health {
     Starting,
     Passing,
     Failing(String),
-    /// It was told to end: it is not coming back.
+    /// The service was asked to stop. This state is final.
     Leaving,
 }
 
@@ -39,7 +39,7 @@ enum Way {
         client: Box<Client>,
         request: Request,
     },
-    /// `HOST:PORT`.
+    /// The `HOST:PORT` to connect to.
     Tcp(String),
 }
 
@@ -69,7 +69,7 @@ impl Check {
         Ok(Self { way, every: args.every, timeout: args.check_timeout, failures: args.failures })
     }
 
-    /// Tells every change, without end.
+    /// Runs checks forever, and publishes every change of health.
     pub(super) async fn follow(&self, health: &watch::Sender<Health>) -> std::convert::Infallible {
         let (mut failed, mut has_passed) = (0_u32, false);
         loop {

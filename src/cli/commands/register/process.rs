@@ -1,4 +1,5 @@
-//! Which process has registered something: a successor on the same host knows at once whether that has crashed.
+//! Identifies the process that registered an instance, so that a successor on the same host knows at once whether it
+//! has crashed.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
@@ -6,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Process {
-    /// One run of one system, and whose numbers of processes: they mean nothing elsewhere.
+    /// The boot id and PID namespace. A PID means nothing outside them.
     space: String,
     pid: i32,
-    /// Since when, in the system's ticks: numbers are given again.
+    /// The start time in clock ticks. It is needed because PIDs are reused.
     started: u64,
 }
 
 impl Process {
-    /// This one; `None` if the system does not tell.
+    /// Returns the current process, or `None` if the system does not provide the details.
     pub(super) fn own() -> Option<Self> {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         let numbers = std::fs::read_link("/proc/self/ns/pid").ok()?;
@@ -22,12 +23,12 @@ impl Process {
         Some(Self { space: format!("{} {}", boot.trim(), numbers.display()), pid, started: started(pid)? })
     }
 
-    /// `None` if that cannot be told from here.
+    /// Returns whether the process is alive, or `None` if that cannot be determined from here.
     pub(super) fn lives(&self) -> Option<bool> {
         if Self::own()?.space != self.space {
             return None;
         }
-        // Also of processes that `/proc` hides.
+        // This also works for processes that `/proc` hides.
         let is_there = test_kill_process(Pid::from_raw(self.pid)?) != Err(Errno::SRCH);
         Some(is_there && started(self.pid).is_none_or(|started| started == self.started))
     }
@@ -35,7 +36,7 @@ impl Process {
 
 fn started(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Behind the name, which may hold anything, the state is the third member and this the 22nd.
+    // The name may contain anything, so count from its end: the state is field 3 and the start time is field 22.
     stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()
 }
 

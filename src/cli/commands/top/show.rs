@@ -1,4 +1,4 @@
-//! A report as people read it: one list below the other, what is longest last in each line.
+//! Prints a `top` report for people: one list below the other, with the widest column last.
 
 use super::sum::{Count, Report, Size, Thing, Watch};
 use crate::cli::exit::CliError;
@@ -6,7 +6,7 @@ use crate::cli::output::{Out, shown};
 use indicatif::{HumanBytes, HumanCount};
 use std::collections::BTreeMap;
 
-/// Lines of all lists but their items: heads, blank lines, and the first line.
+/// Number of lines that are not list items: headers, blank lines and the first line.
 pub(super) const FRAME: usize = 14;
 pub(super) const LISTS: usize = 6;
 
@@ -36,7 +36,7 @@ pub(super) fn show(out: &mut Out, report: &Report, rows: usize) -> Result<(), Cl
             let writes = (writes * 100).checked_div(count.least()).unwrap_or(0);
             vec![per_second(*requests, *excess, report.for_ms), format!("{writes} %"), named(thing)]
         };
-        // Of many that come equally often, none stands out.
+        // Skip counts that are at least half uncertain: if many items are equally frequent, none stands out.
         let counts = counts.iter().filter(|count| count.least() > count.excess);
         list(out, &["PER SECOND", "WRITES", name], counts.take(rows).map(row).collect())?;
     }
@@ -54,7 +54,7 @@ pub(super) fn show(out: &mut Out, report: &Report, rows: usize) -> Result<(), Cl
     list(out, &["BYTES", "KEYS", "LARGEST PREFIX"], sizes.iter().take(rows).map(size).collect())
 }
 
-/// What is empty is left out.
+/// Prints a list, unless it is empty.
 fn list(out: &mut Out, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), CliError> {
     if rows.is_empty() {
         return Ok(());
@@ -63,18 +63,18 @@ fn list(out: &mut Out, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), Cl
     out.table(header, rows)
 }
 
-/// `120`, or `90 to 120` where it is not exact.
+/// Formats a rate as `120`, or as `90 to 120` if it is not exact.
 fn per_second(requests: u64, excess: u64, for_ms: u64) -> String {
     let rate = |count: u64| {
         let tenths = (count * 10_000).checked_div(for_ms).unwrap_or(0);
-        // Few are worth a digit more.
+        // Low rates get one decimal.
         if tenths < 100 { format!("{}.{}", tenths / 10, tenths % 10) } else { HumanCount(tenths / 10).to_string() }
     };
     let (least, most) = (rate(requests.saturating_sub(excess)), rate(requests));
     if least == most { most } else { format!("{least} to {most}") }
 }
 
-/// `310 µs`, `2.1 ms`, `14 s`.
+/// Formats a duration, such as `310 µs`, `2.1 ms` or `14 s`.
 fn time(us: u64) -> String {
     let parts = |unit: u64, name: &str| match us / unit {
         whole @ 0..10 => format!("{whole}.{} {name}", us % unit * 10 / unit),
@@ -100,7 +100,7 @@ fn named(thing: &Thing) -> String {
     namespace.as_ref().map_or_else(|| name.clone(), |namespace| format!("{name} ({namespace})"))
 }
 
-/// `app/*`, `app/key`, `a..b`.
+/// Formats a watch's key ranges, such as `app/*`, `app/key` or `a..b`.
 fn followed(on: &[BTreeMap<String, String>]) -> String {
     let range = |range: &BTreeMap<String, String>| {
         let part = |name: &str| {

@@ -1,9 +1,9 @@
-//! Adds up what members say of the same while.
+//! Adds up the statistics that the members report for the same period.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What one member has seen.
+/// One member's statistics.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(super) struct Seen {
     pub(super) member: String,
@@ -32,7 +32,7 @@ struct Counts {
     items: Vec<Count>,
 }
 
-/// What is counted, as members name it.
+/// The key, prefix or client that a count refers to, as members report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Thing {
@@ -52,7 +52,7 @@ pub(super) struct Thing {
     pub(super) address: Option<String>,
 }
 
-/// There were `requests` at most, and `requests - excess` at least.
+/// An approximate request count: at most `requests`, and at least `requests - excess`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Count {
     #[serde(flatten)]
@@ -64,7 +64,7 @@ pub(super) struct Count {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Watch {
-    /// Which of them says so.
+    /// The member that reported the watch.
     #[serde(default)]
     pub(super) member: String,
     pub(super) behind: u64,
@@ -82,11 +82,11 @@ pub(super) struct Size {
     pub(super) bytes: u64,
 }
 
-/// What all of them have seen together.
+/// The combined statistics of all members.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
     pub(super) members: Vec<String>,
-    /// Who was not asked, or did not answer, and why.
+    /// The members that were not asked or did not respond, each with the reason.
     pub(super) missing: BTreeMap<String, String>,
     pub(super) for_ms: u64,
     pub(super) requests: u64,
@@ -95,7 +95,7 @@ pub(super) struct Report {
     pub(super) prefixes: Vec<Count>,
     pub(super) clients: Vec<Count>,
     pub(super) watches: Vec<Watch>,
-    /// `None`: nobody has summed them up yet.
+    /// The sizes of prefixes, or `None` if no member has computed them yet.
     pub(super) sizes: Option<Vec<Size>>,
 }
 
@@ -137,7 +137,7 @@ pub(super) fn sum(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report 
     }
 }
 
-/// One operation at all members.
+/// The totals of one operation over all members.
 #[derive(Default)]
 struct Everywhere {
     requests: u64,
@@ -167,7 +167,7 @@ fn operations(seen: &[Seen]) -> Vec<Operation> {
     operations
 }
 
-/// The time that so many of a hundred took at most.
+/// Returns the latency at the given percentile.
 fn quantile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
     let all: u64 = latencies.values().sum();
     let mut left = (all * percent).div_ceil(100);
@@ -180,7 +180,8 @@ fn quantile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
     0
 }
 
-/// Those that surely came most often first. A member that does not name a thing may have missed it.
+/// Merges the members' counts, highest lower bound first. A member that does not list an item may have missed up to
+/// `missed_max` requests for it.
 fn counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
     let missed: u64 = seen.iter().map(|seen| of(seen).missed_max).sum();
     let mut all: BTreeMap<&Thing, Count> = BTreeMap::new();
@@ -198,7 +199,7 @@ fn counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
     counts
 }
 
-/// Without the prefixes of which another, that lies below, has nearly all.
+/// Drops each prefix whose requests nearly all belong to a longer prefix below it.
 fn telling(counts: Vec<Count>) -> Vec<Count> {
     let is_below = |count: &Count, other: &Count| match (&count.thing.prefix, &other.thing.prefix) {
         (Some(prefix), Some(other)) => other.len() > prefix.len() && other.starts_with(prefix.as_str()),

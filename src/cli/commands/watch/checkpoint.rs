@@ -1,7 +1,7 @@
-//! The file in which a watch keeps how far it has come.
+//! The file in which a watch records its position.
 //!
-//! Invariant: the file never names a revision whose changes have not been dealt with. After a crash
-//! it may name an earlier one: then some changes are seen again.
+//! Invariant: the file never holds a revision whose changes have not been handled. After a crash it may hold an earlier
+//! one, so some changes are seen again.
 
 use crate::cli::exit::CliError;
 use crate::env::{Clock as _, SystemClock};
@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A busy watch does not write its file with every change.
+/// Minimum interval between writes, so that a busy watch does not write the file for every change.
 const WRITE_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Checkpoint {
         self.revision
     }
 
-    /// Everything up to `revision` has been dealt with.
+    /// Records that all changes up to `revision` have been handled.
     pub(super) fn reached(&mut self, revision: i64) -> Result<(), CliError> {
         self.revision = Some(revision);
         let now = self.clock.monotonic();
@@ -58,7 +58,7 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// In one piece: a reader finds the old revision or the new one.
+    /// Writes the file atomically: a reader sees either the old revision or the new one.
     fn write(&self, revision: i64) -> std::io::Result<()> {
         let mut name = self.path.as_os_str().to_owned();
         name.push(".tmp");

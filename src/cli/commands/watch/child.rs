@@ -1,4 +1,4 @@
-//! The command that a watch runs: a process group of its own, told of one event.
+//! The command that a watch runs. It has its own process group and is given one event.
 
 use crate::cli::args::Watch;
 use crate::cli::exit::CliError;
@@ -14,7 +14,7 @@ use std::process::ExitStatus;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::unix::pipe;
 
-/// One variable of the environment; the system refuses to start a process with much longer ones.
+/// Maximum size of one environment variable. The system refuses to start a process with much longer ones.
 const VARIABLE_BYTES_MAX: usize = 100_000;
 
 pub(super) struct Running {
@@ -30,7 +30,7 @@ impl std::fmt::Debug for Running {
 }
 
 impl Running {
-    /// Without an event the command has an empty standard input.
+    /// Starts the command. Without an event, its standard input is empty.
     pub(super) async fn start(args: &Watch, event: Option<&WatchEvent>) -> Result<Self, CliError> {
         let (writer, stdin) = open_input(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
         let environment = event.into_iter().flat_map(variables);
@@ -38,7 +38,7 @@ impl Running {
         let feed = writer.zip(event).map(|(mut stdin, event)| {
             let line = event.line.clone();
             let feed = async move {
-                // A command that does not read its input is none the worse.
+                // The command does not have to read its input, so errors are ignored.
                 if stdin.write_all(&line).await.is_ok() {
                     stdin.write_all(b"\n").await.ok();
                 }
@@ -48,7 +48,7 @@ impl Running {
         Ok(Self { child, feed })
     }
 
-    /// Waits for its end; may be dropped and called again.
+    /// Waits for the command to exit. Cancel safe.
     pub(super) async fn ended(&mut self) -> Result<ExitStatus, CliError> {
         self.feed_until_end().await?.status()
     }
@@ -72,7 +72,7 @@ impl Running {
         self.child.signal(signal);
     }
 
-    /// Returns when the command and everything it started have ended.
+    /// Stops the command, and returns when it and everything it started have exited.
     pub(super) async fn stop(mut self, signal: Signal) -> Result<(), CliError> {
         self.child.stop(signal);
         match self.feed_until_end().await? {

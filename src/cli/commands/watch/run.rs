@@ -1,7 +1,7 @@
-//! Running a command on changes, in the modes that `--mode` names.
+//! Runs a command on changes, in the mode that `--mode` selects.
 //!
-//! Invariant: a checkpoint moves past a change only when the command has been given its chance with it:
-//! in the modes `each` and `latest` when it has ended, in the others when it has been started or told.
+//! Invariant: the checkpoint moves past a change only after the command has had its chance to handle it. In the modes
+//! `each` and `latest` that is when it has exited, in the others when it has been started or signalled.
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
@@ -66,23 +66,23 @@ async fn each(
     }
 }
 
-/// A command that fails does not end the watch, but is not passed over in silence.
+/// Reports a failed command. The watch continues.
 fn tell(status: ExitStatus) {
     if !status.success() {
         note(&format!("watch: the command failed: {status}"));
     }
 }
 
-/// Many changes, one command: what it is run for, and when.
+/// The state of the modes that merge many changes into one run or signal.
 struct Coalescing<'a> {
     args: &'a Watch,
     checkpoint: &'a mut Option<Checkpoint>,
     child: Option<Running>,
-    /// The newest change that the command has not been given.
+    /// The newest change that the command has not received yet.
     due: Option<WatchEvent>,
-    /// Runs out when there was no change for long enough.
+    /// The debounce timer. It fires when there has been no change for long enough.
     quiet: Option<Pin<Box<Sleep>>>,
-    /// How far the watch has come, and how far when the running command was started.
+    /// The watch's current position. `covered` is its position when the command was last started or signalled.
     position: Option<i64>,
     covered: Option<i64>,
 }
@@ -96,7 +96,7 @@ enum Happened {
 
 impl<'a> Coalescing<'a> {
     async fn new(args: &'a Watch, checkpoint: &'a mut Option<Checkpoint>) -> Result<Self, CliError> {
-        // What is to be told of changes has to be there before the first.
+        // A command that gets signals must be running before the first change.
         let told = matches!(args.mode, RunMode::Signal(_));
         let child = if told { Some(Running::start(args, None).await?) } else { None };
         Ok(Self { args, checkpoint, child, due: None, quiet: None, position: None, covered: None })
@@ -134,13 +134,13 @@ impl<'a> Coalescing<'a> {
         }
     }
 
-    /// Nothing is under way that a checkpoint has to wait for.
+    /// Returns whether the checkpoint may advance without waiting for a running command.
     fn child_is_done(&self) -> bool {
         self.args.mode != RunMode::Latest || self.child.is_none()
     }
 
     async fn happens(&mut self, follow: &mut Follow<'_>, signals: &mut Signals) -> Result<Happened, CliError> {
-        // In mode `latest` a change waits for the run before it.
+        // In mode `latest`, a change waits until the previous run has finished.
         let waits = self.args.mode == RunMode::Latest && self.child.is_some();
         let quiet = async {
             match &mut self.quiet {
@@ -165,7 +165,7 @@ impl<'a> Coalescing<'a> {
     fn ended(&mut self, status: ExitStatus) -> Result<(), CliError> {
         self.child = None;
         match self.args.mode {
-            // Its end is ours.
+            // In signal mode, the watch exits with the command.
             RunMode::Signal(_) if status.success() => Err(CliError::Told(0)),
             RunMode::Signal(_) => Err(CliError::Told(code_of(status))),
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
@@ -175,7 +175,7 @@ impl<'a> Coalescing<'a> {
         }
     }
 
-    /// Gives the command the newest change.
+    /// Passes the newest change to the command by signalling it or starting it again.
     async fn give(&mut self) -> Result<(), CliError> {
         self.quiet = None;
         let Some(event) = self.due.take() else { return Ok(()) };

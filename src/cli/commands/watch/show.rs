@@ -1,4 +1,4 @@
-//! Changes as lines on standard output, each as soon as it is known.
+//! Prints each change as a line on standard output as soon as it arrives.
 
 use super::checkpoint::Checkpoint;
 use crate::cli::exit::CliError;
@@ -63,7 +63,7 @@ fn write(out: &mut Out, mode: Mode, event: &WatchEvent) -> Result<(), CliError> 
     }
 }
 
-/// A change for people: revision, what happened, key, and the value or why it is gone.
+/// Formats a change for people: revision, type, key, and the value or the reason for the deletion.
 pub(in crate::cli::commands) fn event_line(out: &Out, event: &WatchEvent) -> String {
     let key = shown(&event.key);
     if event.is_put {

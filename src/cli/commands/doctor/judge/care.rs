@@ -1,4 +1,4 @@
-//! What somebody has to look after: certificates, backups, settings, who may come in.
+//! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
 use crate::cli::commands::doctor::finding::{Finding, Level, and};
 use crate::cli::commands::doctor::look::{Certificate, Examined, Own};
@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// Time to renew a certificate by hand, and time to see that the renewal works.
+/// Warning periods before a certificate expires: time to renew it by hand, and time to verify that renewal works.
 const CERTIFICATE_SOON: Duration = Duration::from_secs(14 * 24 * 3_600);
 const CERTIFICATE_NOTE: Duration = Duration::from_secs(30 * 24 * 3_600);
-/// Without a backup, a store is young for so long.
+/// Missing backups are only a note until a member has been up for this long.
 const YOUNG: Duration = DAY;
-/// An image is taken, sent and read back in that time.
+/// Time allowed to take a backup image, upload it and read it back.
 const IMAGE_TAKES: Duration = Duration::from_secs(3_600);
 
-/// Settings that are a member's own.
+/// Settings that are expected to differ between members.
 const OWN: &[&str] = &[
     "name",
     "data-dir",
@@ -64,7 +64,7 @@ pub(super) fn certificates(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
-/// Members and endpoints that could not be examined because of a certificate.
+/// Reports members and endpoints that could not be examined because of a certificate problem.
 pub(super) fn handshakes(examined: &Examined) -> Vec<Finding> {
     let finding = |target: &str, why: &str| {
         let problem = format!("TLS to {target} fails: {why}");
@@ -111,7 +111,7 @@ fn ending(name: &str, Certificate { usage, subject, not_after }: &Certificate, n
     Some(Finding::new(level, "certificate", problem).of([name]).advice(advice))
 }
 
-/// Who can do what at ports that are open to other hosts.
+/// Reports ports that other hosts can reach without authentication or TLS, and users with the role `operator`.
 pub(super) fn access(examined: &Examined) -> Vec<Finding> {
     let (mut open, mut plain) = (Vec::new(), Vec::new());
     for (name, own) in examined.own() {
@@ -151,7 +151,7 @@ pub(super) fn access(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
-/// An address such as `10.0.0.1:2379` or `team=0.0.0.0:2381` that other hosts may reach.
+/// Checks whether other hosts may reach an address such as `10.0.0.1:2379` or `team=0.0.0.0:2381`.
 fn is_open(address: &str) -> bool {
     let address = address.rsplit('=').next().unwrap_or(address).trim();
     match address.parse::<SocketAddr>() {
@@ -180,7 +180,7 @@ pub(super) fn backups(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
-/// Whole images that are late: what is restored is the newest one, and the log since.
+/// Reports an overdue full image. A restore needs the newest image and the log since then.
 fn image(leader: &Own) -> Option<Finding> {
     let every = parse::duration(leader.setting("backup-every")).ok()?;
     let (now, uptime) = (leader.status.time.as_deref().and_then(parse_moment)?, leader.status.uptime_ms);
@@ -206,7 +206,7 @@ fn image(leader: &Own) -> Option<Finding> {
     )))
 }
 
-/// No member keeps backups: whether somebody takes them by hand is seen by their downloads.
+/// Reports missing backups when `backup-to` is not set. Snapshot downloads count as manual backups.
 fn none(examined: &Examined) -> Option<Finding> {
     let taken = |own: &Own| {
         own.after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
@@ -226,17 +226,17 @@ fn none(examined: &Examined) -> Option<Finding> {
     Some(Finding::new(level, "backup-none", problem).advice(advice).command("tenure snapshot save backup.snap"))
 }
 
-/// What should be the same everywhere and is not.
+/// Reports settings that should be the same on all members but differ.
 pub(super) fn settings(examined: &Examined) -> Vec<Finding> {
     let mut findings = Vec::new();
     for key in KEYS.iter().filter(|key| !OWN.contains(&key.name)) {
         let is_file = key.value_name.contains("FILE");
         let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for (name, own) in examined.own() {
-            // A release that does not know the setting is told of elsewhere.
+            // A member that does not know the setting runs another release, which another check reports.
             let Some(setting) = own.settings.get(key.name) else { continue };
             let value = setting.value.as_deref().unwrap_or_default();
-            // Each may keep its files where it likes.
+            // File paths may differ between members, so only compare whether they are set.
             let value = if is_file && !value.is_empty() { "set" } else { value };
             let same = values.keys().find(|known| is_same(known, value)).cloned();
             values.entry(same.unwrap_or_else(|| value.to_owned())).or_default().push(name);
@@ -259,13 +259,13 @@ pub(super) fn settings(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
-/// `1GiB` is 1073741824, and `60s` is `1m`.
+/// Compares two values by meaning: `1GiB` equals 1073741824, and `60s` equals `1m`.
 fn is_same(a: &str, b: &str) -> bool {
     let same_bytes = || parse::bytes(a).is_ok_and(|a| parse::bytes(b) == Ok(a));
     a == b || same_bytes() || parse::duration(a).is_ok_and(|a| parse::duration(b) == Ok(a))
 }
 
-/// What should never happen, and has since the start.
+/// Reports panics and lost audit log lines since each member started.
 pub(super) fn bugs(examined: &Examined) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, own) in examined.own() {

@@ -1,4 +1,4 @@
-//! Who is there, who votes, and whether they agree: on the state, the time and the release.
+//! Checks which members are reachable, which vote, and whether they agree on state, time and release.
 
 use super::care::advise_on_handshake;
 use crate::cli::commands::doctor::finding::{Finding, Level, and};
@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Of members that are up with the leader a few entries are on their way; a learner may become a voter up to here.
+/// Maximum lag of a member that counts as caught up, since some entries are always in flight. A learner within it may
+/// be promoted.
 const LAG_ENTRIES: u64 = 1_000;
-/// A clock that is kept by NTP is a few milliseconds off.
+/// Tolerated clock skew. A clock kept by NTP is only a few milliseconds off.
 const CLOCK_MS: i64 = 500;
-/// More often than that, and more than a few times, is no upgrade.
+/// An upgrade does not explain leader changes that come more often than this and exceed `ELECTIONS_AT_START`.
 const LEADS_AT_LEAST_MINUTES: u64 = 10;
 const ELECTIONS_AT_START: f64 = 5.0;
 
@@ -37,7 +38,7 @@ fn replace_command(name: &str) -> String {
     format!("tenure member replace {}", quote(name.strip_suffix("-replaced").unwrap_or(name).as_bytes()))
 }
 
-/// Stores of another cluster, at a member's address or at a named endpoint.
+/// Reports servers of another cluster at a member's address or at an endpoint that the user named.
 pub(super) fn strangers(examined: &Examined) -> Vec<Finding> {
     let misplaced = |store: &str| {
         let problem =
@@ -81,7 +82,7 @@ fn displaced(examined: &Examined, member: &Member) -> Option<Finding> {
     })
 }
 
-/// Nobody leads.
+/// Reports that there is no quorum, or no leader.
 pub(super) fn quorum(examined: &Examined) -> Vec<Finding> {
     if has_leader(examined) || examined.members.is_empty() {
         return Vec::new();
@@ -108,7 +109,7 @@ pub(super) fn quorum(examined: &Examined) -> Vec<Finding> {
     vec![Finding::new(Level::Now, "no-leader", problem).advice(advice)]
 }
 
-/// Those that do not answer, here or to each other.
+/// Reports members that we or their peers cannot reach, and endpoints that do not respond.
 pub(super) fn members(examined: &Examined) -> Vec<Finding> {
     let has_leader = has_leader(examined);
     let mut findings: Vec<Finding> =
@@ -168,7 +169,7 @@ fn missing(examined: &Examined, member: &Member, has_leader: bool) -> Option<Fin
     Some(Finding::new(Level::Now, "unreachable", problem + &rest).of([name]).advice(advice).command(command))
 }
 
-/// Members that know of a second cluster made from the same restore.
+/// Reports members that know of a second cluster created from the same restore.
 pub(super) fn split(examined: &Examined) -> Vec<Finding> {
     let names: Vec<&str> =
         examined.own().filter(|(_, own)| own.has_alarm("split-restore")).map(|(name, _)| name).collect();
@@ -182,7 +183,7 @@ pub(super) fn split(examined: &Examined) -> Vec<Finding> {
     vec![Finding::new(Level::Now, "split-restore", problem).of(names).advice(advice)]
 }
 
-/// Members that have something else than the others.
+/// Reports members whose state may have diverged, and stopped namespaces.
 pub(super) fn state(examined: &Examined) -> Vec<Finding> {
     let having =
         |alarm| -> Vec<&str> { examined.own().filter(|(_, own)| own.has_alarm(alarm)).map(|(name, _)| name).collect() };
@@ -207,7 +208,7 @@ pub(super) fn lag(examined: &Examined) -> Vec<Finding> {
     let behind = |member: &Member| {
         let (before, later) = (member.known.lag_entries?, member.lag_later?);
         let name = &member.known.name;
-        // What nobody reaches is told already.
+        // Unreachable members are reported by another check.
         if before.min(later) <= LAG_ENTRIES || member.known.state == "unreachable" {
             return None;
         }
@@ -222,7 +223,7 @@ pub(super) fn lag(examined: &Examined) -> Vec<Finding> {
     examined.members.iter().filter_map(behind).collect()
 }
 
-/// Clocks that differ from the one in the middle.
+/// Reports clocks that differ from the median.
 pub(super) fn clocks(examined: &Examined) -> Vec<Finding> {
     let clocks = examined.own().map(|(name, own)| (name, own.clock));
     let mut clocks: Vec<(&str, Reading)> = clocks.filter(|(_, clock)| clock.error_ms < i64::MAX).collect();
@@ -237,7 +238,7 @@ pub(super) fn clocks(examined: &Examined) -> Vec<Finding> {
         }
         let off = Duration::from_millis(ahead.unsigned_abs() / 100 * 100);
         let (off, side) = (humantime::format_duration(off), if ahead > 0 { "ahead of" } else { "behind" });
-        // Of two, nobody knows which is wrong.
+        // With two clocks, we cannot know which one is wrong.
         let (others, whom) = match clocks.len() {
             2 => (format!("that of {middle}"), vec![middle, name]),
             _ => ("the others'".to_owned(), vec![*name]),
@@ -248,7 +249,7 @@ pub(super) fn clocks(examined: &Examined) -> Vec<Finding> {
     clocks.iter().filter_map(wrong).collect()
 }
 
-/// Leaders that change often.
+/// Reports frequent leader changes.
 pub(super) fn elections(examined: &Examined) -> Vec<Finding> {
     let Some((name, own)) = examined.leader() else { return Vec::new() };
     let changes = own.after.value("tenure_raft_leader_changes_total");
@@ -263,7 +264,7 @@ pub(super) fn elections(examined: &Examined) -> Vec<Finding> {
     vec![Finding::new(Level::Soon, "elections", problem).advice(advice)]
 }
 
-/// Members of several releases, and what waits for the former ones.
+/// Reports mixed releases, and a feature level that is held back.
 pub(super) fn releases(examined: &Examined) -> Vec<Finding> {
     let mut releases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for member in &examined.members {
@@ -296,7 +297,7 @@ pub(super) fn releases(examined: &Examined) -> Vec<Finding> {
     vec![Finding::new(Level::Soon, "feature-level", problem).of(unheard).advice(advice)]
 }
 
-/// How many vote, and where.
+/// Checks the number and placement of voters, and reports learners that are ready for promotion.
 pub(super) fn votes(examined: &Examined) -> Vec<Finding> {
     let voters: Vec<&Member> = examined.voters().collect();
     let mut findings = Vec::new();
@@ -332,7 +333,7 @@ pub(super) fn votes(examined: &Examined) -> Vec<Finding> {
     findings
 }
 
-/// So many on one host that the others have no quorum without it.
+/// Reports a host with so many voters that there is no quorum without it.
 fn shared_host(examined: &Examined, voters: &[&Member]) -> Option<Finding> {
     let mut hosts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for member in voters {
@@ -341,7 +342,7 @@ fn shared_host(examined: &Examined, voters: &[&Member]) -> Option<Finding> {
         hosts.entry(host.trim_matches(['[', ']'])).or_default().push(&member.known.name);
     }
     let (host, here) = hosts.into_iter().max_by_key(|(_, here)| here.len())?;
-    // Who runs a cluster on one machine knows it.
+    // A cluster on loopback addresses is on one machine on purpose.
     let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     if is_local || here.len() < 2 || voters.len() - here.len() >= majority(examined) {
         return None;

@@ -1,26 +1,27 @@
-//! What runs short: room for keys and files, the disk's time, and readers that do not keep up.
+//! Checks for scarce resources: quota, disk space, disk latency, open files, and watchers that do not keep up.
 
 use crate::cli::commands::doctor::finding::{Finding, Level};
 use crate::cli::commands::doctor::look::{Examined, Own};
 use crate::node::config::parse;
 use std::time::Duration;
 
-/// Of the quota, in use.
+/// Quota usage that triggers a finding.
 const QUOTA_PERCENT: u64 = 80;
-/// The default reserve of the disk, as a member has it.
+/// The server's default disk reserve is the smaller of these two.
 const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
-/// Flushes above the bound: every write waits for one, and members that hear nothing for 300 ms elect another leader.
+/// The latency above which an fsync counts as slow. Every write waits for one, and members that hear nothing for 300 ms
+/// elect a new leader.
 const FLUSH_BOUND: (&str, &str) = ("0.1", "100 ms");
 const FLUSHES_AT_LEAST: f64 = 100.0;
 const SLOW_SHARE: f64 = 0.01;
-/// Revisions; less may be on its way to a reader that is fast.
+/// Watch lag, in revisions, that triggers a finding. Even a fast reader may have fewer in flight.
 const WATCH_LAG: f64 = 1_000.0;
 const FILES_PERCENT: f64 = 0.8;
-/// So many are needed for all connections that a member would take.
+/// The open-file limit that a member needs to accept its maximum number of connections.
 const FILES: f64 = 16_384.0;
 
-/// Growth that is refused, or will be.
+/// Reports a quota or a disk that is full or nearly full.
 pub(super) fn growth(examined: &Examined) -> Vec<Finding> {
     let disks: Vec<Finding> = examined.own().filter_map(|(name, own)| disk(name, own)).collect();
     let has_full_disk = disks.iter().any(|finding| finding.level == Level::Now);
@@ -54,7 +55,7 @@ fn disk(name: &str, own: &Own) -> Option<Finding> {
         _ => Some(RESERVE_BYTES.min(total / 100 * RESERVE_PERCENT)),
     };
     let reserve = reserve?;
-    // The next snapshot is written beside the last two.
+    // The next snapshot is written while the last two are still on disk.
     let needed = reserve.saturating_mul(4).max(reserve.saturating_add(own.status.db_bytes));
     if free >= needed {
         return None;
@@ -72,7 +73,7 @@ fn disk(name: &str, own: &Own) -> Option<Finding> {
     Some(Finding::new(level, "disk", problem).of([name]).advice(advice))
 }
 
-/// Disks that do not answer at all.
+/// Reports stalled disks.
 pub(super) fn disk_stalls(examined: &Examined) -> Vec<Finding> {
     let stalled = examined.own().filter(|(_, own)| own.has_alarm("slow-disk"));
     let finding = |(name, _): (&str, &Own)| {
@@ -83,7 +84,7 @@ pub(super) fn disk_stalls(examined: &Examined) -> Vec<Finding> {
     stalled.map(finding).collect()
 }
 
-/// How long the log's flushes take, lately or since the start.
+/// Reports members with too many slow WAL fsyncs since they started.
 pub(super) fn flushes(examined: &Examined) -> Vec<Finding> {
     const NAME: &str = "tenure_wal_fsync_duration_seconds";
     let (bound, told) = FLUSH_BOUND;
@@ -121,7 +122,7 @@ pub(super) fn snapshots(examined: &Examined) -> Vec<Finding> {
     examined.own().filter_map(failed).collect()
 }
 
-/// Readers that were behind, and still are.
+/// Reports watches that lag in both samples.
 pub(super) fn watchers(examined: &Examined) -> Vec<Finding> {
     let behind = |(name, own): (&str, &Own)| {
         let [before, after] = [&own.before, &own.after].map(|page| page.value("tenure_watch_lag_revisions"));
@@ -141,7 +142,7 @@ pub(super) fn files(examined: &Examined) -> Vec<Finding> {
         let (open, most) = (own.after.value("process_open_fds"), own.after.value("process_max_fds"));
         let advice = "raise the hard limit of open files (`ulimit -Hn`, LimitNOFILE of its unit) and start it again";
         let (level, problem) = if most == 0.0 {
-            // Nobody could tell.
+            // The member does not report its limit.
             return None;
         } else if open >= most * FILES_PERCENT {
             (Level::Soon, format!("{name} has {open} files and connections open, and may have {most}"))
@@ -155,7 +156,7 @@ pub(super) fn files(examined: &Examined) -> Vec<Finding> {
     examined.own().filter_map(short).collect()
 }
 
-/// Requests that are turned away now.
+/// Reports members that rejected requests between the two samples.
 pub(super) fn refusals(examined: &Examined) -> Vec<Finding> {
     let refusing = |(name, own): (&str, &Own)| {
         let [before, after] = [&own.before, &own.after].map(|page| page.value("tenure_admission_refused_total"));
@@ -170,7 +171,7 @@ pub(super) fn refusals(examined: &Examined) -> Vec<Finding> {
     examined.own().filter_map(refusing).collect()
 }
 
-/// `3.2 GiB`, as other commands write sizes.
+/// Formats a size as other commands do, such as `3.2 GiB`.
 fn size(bytes: u64) -> String {
     indicatif::HumanBytes(bytes).to_string()
 }

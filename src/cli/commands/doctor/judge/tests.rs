@@ -1,4 +1,4 @@
-//! Every check, by one thing that is changed in a healthy cluster.
+//! Tests every check by changing one thing in a healthy cluster.
 
 use super::judge;
 use crate::cli::commands::doctor::finding::{Finding, Level};
@@ -9,7 +9,7 @@ use crate::node::config::KEYS;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// Settings as a member has them that was given nothing but its name and where backups go.
+/// Returns a healthy member with default settings, except for its name and `backup-to`.
 fn own(name: &str, is_leader: bool) -> Own {
     let status = Status {
         name: name.to_owned(),
@@ -92,7 +92,7 @@ fn nothing_is_found_where_nothing_is_wrong() {
     assert_eq!(judge(&Examined::default()), []);
 }
 
-/// What is changed in a healthy cluster, and the one finding that follows, with a part of its text.
+/// A change to a healthy cluster, and the one finding it must cause: its level, its check and part of its text.
 type Case = (fn(&mut Examined), Level, &'static str, &'static str);
 
 #[track_caller]
@@ -140,7 +140,7 @@ fn who_is_missing_or_differs() {
             "n1 and n2 are all on 10.0.0.1",
         ),
     ]);
-    // What is on its way is no lag, and an answer that took its time no wrong clock.
+    // Entries in flight are not lag, and a slow response is not clock skew.
     let mut busy = cluster(3);
     busy.members[2].lag_later = Some(9_000);
     of(&mut busy, 2).clock = Reading { ahead_ms: 1_000_900, error_ms: 500 };
