@@ -1,6 +1,6 @@
-//! In which form a client wants its answer: `Accept`, as RFC 9110 §12.5.1 reads it.
+//! Content negotiation: parses the `Accept` header as RFC 9110 §12.5.1 defines it.
 
-/// What is wanted, in thousandths, of a kind of media.
+/// One media range of the header, with its weight in thousandths.
 #[derive(Debug)]
 struct Range<'a> {
     kind: &'a str,
@@ -8,7 +8,7 @@ struct Range<'a> {
     weight: u16,
 }
 
-/// The media types that a client takes; without any it takes everything.
+/// The media ranges that a client accepts. An empty list accepts everything.
 #[derive(Debug)]
 pub(super) struct Accept<'a>(Vec<Range<'a>>);
 
@@ -34,7 +34,7 @@ impl<'a> Accept<'a> {
         Self(header.split(',').filter_map(range).collect())
     }
 
-    /// The range that fits best says how much a type is wanted.
+    /// Returns the preference for a type, taken from the most specific range that matches it.
     fn find_preference(&self, media_type: &str) -> Preference {
         if self.0.is_empty() {
             return Preference { weight: 1000, is_named: false };
@@ -50,8 +50,8 @@ impl<'a> Accept<'a> {
         best.map(|(fit, weight)| Preference { weight, is_named: fit == 2 }).unwrap_or_default()
     }
 
-    /// The most wanted of these types, of which the first is what it gets who has no preference. Of two that are
-    /// named alike it is the later one: nobody names it by habit.
+    /// Returns the type that the client prefers. The first of `types` is the default. If the client names two with the
+    /// same weight, the later one wins, because clients name the default out of habit.
     pub(super) fn choose<'t>(&self, types: &[&'t str]) -> Option<&'t str> {
         let mut chosen = None;
         let mut most = Preference::default();
@@ -65,7 +65,7 @@ impl<'a> Accept<'a> {
     }
 }
 
-/// `0.85` is 850; what is none counts as 1, as if it were not there.
+/// Parses a `q` value into thousandths: `0.85` is 850. An invalid value counts as 1, like a missing one.
 fn weight(text: &str) -> u16 {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_number = fraction.len() <= 3 && fraction.bytes().all(|byte| byte.is_ascii_digit());

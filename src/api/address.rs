@@ -1,8 +1,8 @@
-//! Where a member is, as its URLs say it. It must not ask whether anyone is there.
+//! Syntax checks for the addresses in a member's URLs. It must not check whether an address is reachable.
 
 use std::net::Ipv6Addr;
 
-/// `HOST:PORT`: a name or an IPv4 address, or an IPv6 address in brackets, and a port.
+/// Checks for `HOST:PORT`, where the host is a name, an IPv4 address, or an IPv6 address in brackets.
 pub(super) fn is_host_and_port(address: &str) -> bool {
     let Some((host, port)) = address.rsplit_once(':') else { return false };
     let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {

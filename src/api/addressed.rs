@@ -1,8 +1,8 @@
-//! Which namespace a request is addressed to: by the port that it came to, by its host name, by the one that its
-//! connection asked for, by `ns` and by a header.
+//! Finds the namespace that a request is addressed to. It can be named by the port, the host name, the name in the TLS
+//! handshake, the `ns` parameter or a header.
 //!
-//! Invariants: all that say one say the same, or the request is refused; a name below the domain of namespaces is never
-//! served from the default one.
+//! Invariants: all sources that name a namespace must agree, or the request is refused. A host name under the namespace
+//! domain is never served from the default namespace.
 
 use super::State;
 use super::problem::Problem;
@@ -14,11 +14,11 @@ use hyper::header::{HOST, HeaderMap};
 use hyper::http::Extensions;
 use std::sync::Arc;
 
-/// A request's extension: what was found for it. etcd's gateway passes it on.
+/// A request extension with the namespace that was already resolved. The etcd gateway passes it on.
 #[derive(Debug, Clone)]
 pub(super) struct Addressed(pub(super) Arc<str>);
 
-/// The name of the namespace that is said, there be one or not.
+/// Returns the namespace that the request names, whether it exists or not.
 pub(super) fn namespace(
     uri: &Uri,
     headers: &HeaderMap,
@@ -29,7 +29,7 @@ pub(super) fn namespace(
         return Ok(Some(Arc::clone(found)));
     }
     let asked = query::namespace(uri.query())?.map(|name| ("`ns`", Arc::from(name)));
-    // What is no text names none that there is.
+    // A header that is not UTF-8 matches no existing namespace.
     let header = headers.get_all(NAMESPACE_HEADER).into_iter().map(|name| String::from_utf8_lossy(name.as_bytes()));
     let header = header.map(|name| ("`Tenure-Namespace`", Arc::from(name)));
     let port = extensions.get::<Port>().map(|Port(name)| ("the port", Arc::clone(name)));
@@ -49,17 +49,18 @@ pub(super) fn namespace(
     }
 }
 
-/// With its port.
+/// Returns the request's host, including the port.
 pub(super) fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let host = match uri.authority() {
         Some(authority) => authority.as_str(),
         None => headers.get(HOST)?.to_str().ok()?,
     };
-    // What `net` makes of the URLs that etcdctl 3.4 gives for hosts.
+    // etcdctl 3.4 sends a URL as the host, and `net` rewrites its scheme to one of these prefixes.
     Some(host.strip_prefix("httpsx--").or_else(|| host.strip_prefix("httpx--")).unwrap_or(host))
 }
 
-/// Its own host names come first: they may be below the domain, too.
+/// Maps a host name to a namespace. A namespace's own host names take precedence, because they may be under the
+/// namespace domain too.
 fn of_host(host: &str, state: &State) -> Option<Arc<str>> {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_end_matches('.').to_ascii_lowercase();
     state
@@ -73,7 +74,7 @@ fn below(host: &str, domain: &str) -> Option<Arc<str>> {
     host.strip_suffix(domain)?.strip_suffix('.').filter(|label| !label.is_empty()).map(Arc::from)
 }
 
-/// Whether this is another namespace than the one that has what is the cluster's.
+/// Returns true if `named` is a namespace other than the default one, which holds the cluster-wide resources.
 pub(super) fn is_beside(named: Option<&str>) -> bool {
     named.is_some_and(|name| name != DEFAULT_NAME)
 }

@@ -1,5 +1,5 @@
-//! The body of an answer: nothing, bytes, or a stream; with its share of the byte budget. Bytes keep it until they
-//! have been written to the client, a stream until it has ended: what a stream yields counts by itself, if it is much.
+//! A response body (empty, bytes or a stream) with its share of the byte budget. Bytes hold the share until they are
+//! written to the client, and a stream until it ends. A stream's large chunks are charged separately.
 
 use crate::service::Admission;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// An error ends the connection before the body's end, so that the client sees it was cut short.
+/// An error closes the connection before the body ends, so the client sees that it was truncated.
 type Chunks = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
 pub struct Body {
@@ -20,7 +20,7 @@ pub struct Body {
 
 enum Content {
     Full(Bytes),
-    /// With the length of it all, if that is known.
+    /// A stream and its total length, if known.
     Stream(Chunks, Option<u64>),
 }
 
@@ -46,7 +46,7 @@ impl Body {
         Self { content: Content::Stream(Box::pin(chunks), None), admission: None }
     }
 
-    /// A stream that yields exactly so many bytes, or fails.
+    /// Creates a stream that yields exactly `length` bytes or fails.
     pub(crate) fn sized(length: u64, chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
         Self { content: Content::Stream(Box::pin(chunks), Some(length)), admission: None }
     }
@@ -56,7 +56,7 @@ impl Body {
         self
     }
 
-    /// The length, unless it is a stream.
+    /// Returns the length, or `None` for a stream.
     pub(crate) fn len(&self) -> Option<usize> {
         match &self.content {
             Content::Full(bytes) => Some(bytes.len()),

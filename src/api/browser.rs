@@ -1,8 +1,7 @@
-//! The guard against web pages that reach for a node from somebody's browser.
+//! Protects a node from cross-site requests that web pages send through a user's browser.
 //!
-//! A page may send simple requests to any address without asking (and a name of its own may resolve
-//! to 127.0.0.1). Browsers say where a request comes from; curl and libraries send none of these
-//! headers and are untouched.
+//! A page can send simple requests to any address without a preflight, and its own host name can resolve to 127.0.0.1.
+//! Browsers send headers that reveal a request's origin. curl and libraries send none of them and are not affected.
 
 use super::problem::Problem;
 use super::status::Code;
@@ -19,10 +18,10 @@ use std::net::IpAddr;
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Refuses what a foreign page must not do.
+/// Refuses cross-origin writes, and browser requests that could come from DNS rebinding.
 pub(crate) fn guard(parts: &Parts, options: &Options) -> Result<(), Problem> {
-    // A browser's plain navigation over http to a rebound name carries neither Origin nor Sec-Fetch-*,
-    // so whatever marks a browser counts.
+    // A plain HTTP navigation to a rebound name carries neither Origin nor Sec-Fetch-*, so any sign of a browser
+    // counts.
     if options.listen.ip().is_loopback() && from_browser(&parts.headers) && !host(parts).is_some_and(is_loopback_host) {
         return Err(Problem::new(
             Code::CrossSite,
@@ -44,7 +43,7 @@ pub(crate) fn guard(parts: &Parts, options: &Options) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The answer to a preflight of a listed origin.
+/// Returns the response to a CORS preflight, if the request is one and its origin is allowed.
 pub(crate) fn preflight(parts: &Parts, options: &Options) -> Option<Response<Body>> {
     let asked = parts.method == Method::OPTIONS && parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let origin = parts.headers.get(ORIGIN).filter(|origin| is_listed(origin, options)).filter(|_| asked)?;
@@ -63,7 +62,7 @@ pub(crate) fn preflight(parts: &Parts, options: &Options) -> Option<Response<Bod
     Some(response)
 }
 
-/// Lets a listed origin read the answer.
+/// Adds the CORS headers that let an allowed origin read the response.
 pub(crate) fn share(request: &HeaderMap, options: &Options, answer: &mut HeaderMap) {
     if options.cors_origins.is_empty() {
         return;
@@ -94,7 +93,7 @@ fn host(parts: &Parts) -> Option<&str> {
     super::addressed::host(&parts.uri, &parts.headers)
 }
 
-/// Without the port.
+/// Strips the port.
 fn host_name(host: &str) -> &str {
     if host.starts_with('[') {
         return host.split_inclusive(']').next().unwrap_or(host);
@@ -115,7 +114,7 @@ fn is_listed(origin: &HeaderValue, options: &Options) -> bool {
     options.cors_origins.iter().any(|listed| origin.as_bytes().eq_ignore_ascii_case(listed.as_bytes()))
 }
 
-/// True if the page came from this very host and port. `null` never does.
+/// Returns true if the origin has the request's own host and port. The origin `null` never does.
 fn is_same(origin: &HeaderValue, parts: &Parts) -> bool {
     let (Ok(origin), Some(host)) = (origin.to_str(), host(parts)) else { return false };
     let (scheme, origin_host) = match origin.split_once("://") {

@@ -1,4 +1,4 @@
-//! One request on its way through a handler, and what the handler gives back.
+//! The request that a handler receives, and the reply that it returns.
 
 use super::State;
 use super::accept::Accept;
@@ -22,13 +22,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 
-/// Room for a small answer's own bytes in the budget, whatever its body.
+/// Fixed overhead that every response is charged in the byte budget, on top of its body.
 const ANSWER_BYTES: usize = 512;
 
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) state: Arc<State>,
-    /// Of the namespace that the request is for.
+    /// The service of the namespace that the request is for.
     pub(crate) service: Service,
     pub(crate) parts: Parts,
     /// axum's body is not `Sync`, and handlers hold a `&Call` while they wait.
@@ -36,17 +36,17 @@ pub(crate) struct Call {
     pub(crate) operation: &'static OperationDef,
     pub(crate) caller: Caller,
     pub(crate) trail: Option<Arc<Trail>>,
-    /// Where `{key}` or `{id}` begins in the path.
+    /// The offset in the path at which `{key}` or `{id}` begins.
     pub(crate) rest: usize,
     pub(crate) request_id: String,
-    /// Of the request's body; handed on to the answer's.
+    /// The request body's share of the byte budget. The response takes it over.
     pub(crate) admission: Option<Admission>,
     pub(crate) pretty: bool,
-    /// Where it is noted what a write would do that is only tried out.
+    /// Records what a dry-run write would have done.
     pub(crate) dry_run: Option<Arc<DryRun>>,
 }
 
-/// A successful answer: who gave it, and its response.
+/// A successful response, and the header that says which member served it.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) header: Option<Header>,
@@ -55,18 +55,18 @@ pub(crate) struct Reply {
 
 pub(crate) type Outcome = Result<Reply, Problem>;
 
-/// Parameters that every operation understands, and those that reads do.
+/// Parameters that every operation accepts.
 pub(crate) const ALWAYS: &[&str] = &["timeout", "pretty"];
-/// What nearly every write understands.
+/// Parameters that nearly every write accepts.
 pub(crate) const WRITE: &[&str] = &["dry_run"];
-/// What says in which namespace something is done.
+/// The parameter that selects the namespace.
 pub(crate) const NAMESPACE: &[&str] = &["ns"];
 pub(crate) const READ: &[&str] = &["consistency", "max_staleness", "min_revision"];
-/// The parameters of an operation in a namespace that has none of its own.
+/// The parameters of a namespaced operation that has no parameters of its own.
 pub(crate) const IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
 
 impl Call {
-    /// Parses the query against the operation's names. `pretty` is known from here on.
+    /// Parses the query against the operation's parameter names. Also sets `pretty` and `dry_run`.
     pub(crate) fn query(&mut self, names: &Names) -> Result<Query, Problem> {
         self.query_repeating(names, &[])
     }
@@ -81,7 +81,7 @@ impl Call {
         Ok(query)
     }
 
-    /// The raw path behind the route's fixed part.
+    /// Returns the undecoded path after the route's fixed part.
     pub(crate) fn raw_key(&self) -> &str {
         self.parts.uri.path().get(self.rest..).unwrap_or_default()
     }
@@ -117,7 +117,7 @@ impl Call {
         Ok(Context { caller, timeout, fences: self.read_fences()?, trail, dry_run })
     }
 
-    /// A header's value as text; one that is not visible ASCII is refused, not skipped.
+    /// Returns a header's value as text. A value that is not visible ASCII is refused, not skipped.
     pub(crate) fn header_text(&self, name: &str) -> Result<Option<&str>, Problem> {
         let mut values = self.parts.headers.get_all(name).iter();
         let Some(value) = values.next() else { return Ok(None) };
@@ -128,7 +128,7 @@ impl Call {
         Ok(Some(text))
     }
 
-    /// A header that is a list, which may come on several lines.
+    /// Returns a list-valued header, joining its lines if there are several.
     pub(crate) fn header_list(&self, name: &HeaderName) -> Result<Option<Cow<'_, str>>, Problem> {
         let mut lines = self.parts.headers.get_all(name).iter().map(HeaderValue::to_str);
         let wrong = |_| Problem::parameter(name.as_str(), format!("`{name}` is not visible ASCII"));
@@ -142,12 +142,13 @@ impl Call {
         Ok(Some(all))
     }
 
-    /// Takes part of the member's byte budget for an answer of this size.
+    /// Reserves part of the member's byte budget for a response of this size.
     pub(crate) fn admit_answer(&self, bytes: usize) -> Result<Admission, Problem> {
         admit(&self.service, bytes.saturating_add(ANSWER_BYTES))
     }
 
-    /// The share of an answer that is given whatever the budget says: what the request's body had, or more.
+    /// Charges a response to the byte budget even if the budget is exhausted. Reuses the request body's share, and
+    /// grows it if necessary.
     pub(crate) fn share_of_answer(&mut self, bytes: usize) -> Admission {
         let bytes = bytes.saturating_add(ANSWER_BYTES);
         match self.admission.take() {
@@ -159,14 +160,14 @@ impl Call {
         }
     }
 
-    /// A refusal that tells stored values keeps their share like an answer.
+    /// Charges a problem that contains stored values to the byte budget, like any other response.
     pub(crate) fn refused_with(&mut self, problem: Problem) -> Problem {
         let share = self.share_of_answer(problem.members_len());
         problem.admitted(share)
     }
 
-    /// A JSON answer. Reads admit it; a write that happened is answered whatever the budget says, and so is who asks
-    /// how the member is.
+    /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes and public
+    /// operations, such as health checks, are always answered.
     pub(crate) fn json(&mut self, status: StatusCode, header: Option<Header>, json: Writer) -> Outcome {
         let mut text = json.into_bytes();
         if self.pretty {
@@ -182,7 +183,7 @@ impl Call {
         Ok(Reply { header, response })
     }
 
-    /// Refuses a body that says it is something else. What curl sends by itself with `-d` says nothing.
+    /// Refuses a body whose `Content-Type` is not one of `types`. The default of `curl -d` counts as no type.
     pub(crate) fn body_is(&self, types: &[&str]) -> Result<(), Problem> {
         let given = self.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
         let essence = given.split(';').next().unwrap_or_default().trim();
@@ -195,12 +196,12 @@ impl Call {
         Err(problem.hint(hint).possible(ACCEPT, types))
     }
 
-    /// Refuses a client that says it understands none of these types.
+    /// Refuses a client that accepts none of these types.
     pub(crate) fn accepts(&self, types: &[&str]) -> Result<(), Problem> {
         self.accepted(types).map(|_| ())
     }
 
-    /// Which of these types the client wants most; the first, if it has no preference.
+    /// Returns the type that the client prefers, or the first if it has no preference.
     pub(crate) fn accepted<'t>(&self, types: &[&'t str]) -> Result<&'t str, Problem> {
         let wanted = self.header_list(&ACCEPT)?;
         let chosen = Accept::of(wanted.as_deref().unwrap_or_default()).choose(types);
@@ -208,7 +209,7 @@ impl Call {
     }
 }
 
-/// Takes part of the member's budget for bytes in flight.
+/// Reserves part of the member's budget for bytes in flight.
 pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
     service.admission().admit(bytes).map_err(|failure| {
         let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
@@ -217,7 +218,7 @@ pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Proble
     })
 }
 
-/// The consistency set of a read.
+/// Parses a read's consistency parameters.
 pub(crate) fn read_options(query: &Query) -> Result<ReadOptions, Problem> {
     let stale = query
         .choice("consistency", &[("linearizable", false), ("stale", true), ("serializable", true)])?

@@ -1,4 +1,4 @@
-//! The console: pages at `/ui/` that use the public API alone. They are in the binary as they lie in `src/ui`.
+//! The web console at `/ui/`. It uses only the public API. Its files are embedded unchanged from `src/ui`.
 
 use super::browser::guard;
 use super::problem::Around;
@@ -16,7 +16,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::LazyLock;
 
 const PATH: &str = "/ui/";
-/// Nothing of elsewhere, nothing in the page itself, and no other page around it.
+/// The Content Security Policy: no external resources, no inline code or styles, and no framing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -77,7 +77,7 @@ fn wants_pages(headers: &HeaderMap) -> bool {
     headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"))
 }
 
-/// The answer, or the request if it asks for no page.
+/// Serves a console file, or hands the request back if it is not for the console.
 pub(super) fn page(request: Request, options: &Options) -> ControlFlow<Response, Request> {
     let path = request.uri().path();
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -128,7 +128,7 @@ fn answer(file: &File, asked: &HeaderMap) -> Response {
 mod tests {
     use super::*;
 
-    /// Whatever a page names is in the binary, and all of it is small enough for a slow line.
+    /// Every imported script is embedded, and the total is small enough for a slow connection.
     #[test]
     fn the_pages_are_whole_and_small() {
         let bytes: usize = FILES.iter().map(|file| file.bytes.len()).sum();

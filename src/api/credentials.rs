@@ -1,4 +1,4 @@
-//! How a request says who sends it: by a header, a cookie or the connection's certificate.
+//! Extracts a request's credentials from a header, a cookie or the connection's certificate.
 //!
 //! It only reads credentials and must not check them.
 
@@ -13,19 +13,19 @@ use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap};
 use hyper::http::Extensions;
 use std::net::IpAddr;
 
-/// The address that a request came from, through etcd's gateway too.
+/// Returns the client's IP address, also for requests through the etcd gateway.
 pub(super) fn client(extensions: &Extensions) -> Option<IpAddr> {
     extensions.get::<Client>().map(|Client(address)| *address)
 }
 
-/// Holds a browser's token.
+/// The cookie that holds a browser's token.
 pub(super) const SESSION_COOKIE: &str = "tenure_session";
 
 /// A request's credentials. They own the text that `Shown` borrows.
 pub(super) enum Credentials {
     Nothing,
     Token(String),
-    /// A token that a browser keeps.
+    /// A token from a browser's session cookie.
     Cookie(String),
     Password {
         user: String,

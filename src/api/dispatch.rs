@@ -1,4 +1,4 @@
-//! From a request to its answer: guard, route, handler, and what every answer carries.
+//! Takes a request through the guard, the router and the handler, and adds the headers that every response carries.
 
 use super::body::Body;
 use super::call::{Call, Outcome, Reply};
@@ -40,10 +40,10 @@ const TENURE_SERVED_BY: HeaderName = HeaderName::from_static("tenure-served-by")
 const TENURE_LEADER: HeaderName = HeaderName::from_static("tenure-leader");
 const TENURE_TERM: HeaderName = HeaderName::from_static("tenure-term");
 const TENURE_STALENESS_MS: HeaderName = HeaderName::from_static("tenure-staleness-ms");
-/// What a member still answers when it is out of service, for supervisors and for `doctor`.
+/// Paths that a member still serves when it is out of service, for supervisors and for `doctor`.
 const ABOUT_THE_PROCESS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/status", "/v1/cluster", "/v1/config"];
 
-/// The label values of `HttpMetrics`: one per route, then one for what no route took.
+/// Returns the label values of `HttpMetrics`: one per route, then one each for unrouted requests, gRPC and the gateway.
 #[must_use]
 pub fn operation_ids() -> Vec<&'static str> {
     ROUTES.iter().map(|route| route.operation_id).chain(["none", ETCD_GRPC, ETCD_GATEWAY]).collect()
@@ -52,7 +52,7 @@ pub fn operation_ids() -> Vec<&'static str> {
 const ETCD_GRPC: &str = "etcdGrpc";
 const ETCD_GATEWAY: &str = "etcdGateway";
 
-/// What the listener calls with each request: the router of everything this member serves over HTTP.
+/// Returns the function that the listener calls for each request. It routes everything this member serves over HTTP.
 pub fn handler<B>(
     state: Arc<State>,
 ) -> impl Fn(hyper::Request<B>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
@@ -123,7 +123,7 @@ fn answer(state: &Arc<State>, api: &Arc<EtcdApi>, router: &Router, request: Requ
     Box::pin(answer.map(|answer| answer.unwrap_or_else(|never| match never {})))
 }
 
-/// Tells a client in its own protocol that this port requires TLS, and nothing else.
+/// Refuses a plaintext request in the client's own protocol. Reveals only that this port requires TLS.
 fn refuse_plaintext(state: &State, request: &Request) -> Response {
     if etcd::is_grpc(request.headers()) {
         return etcd::refused(etcd::tls_required());
@@ -187,14 +187,14 @@ fn panicked(state: &State, operation: &str, answer: Response) -> Response {
     answer
 }
 
-/// Answers one request; never fails, and a handler's panic is a 500.
+/// Handles one request. It never fails: a panic in a handler becomes a 500.
 async fn handle(state: Arc<State>, found: Found, request: Request) -> Response {
     let started = state.clock.monotonic();
     let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
     let (parts, body) = request.into_parts();
     let head = parts.method == Method::HEAD;
     let request_id = request_id::find_or_generate(&parts.headers, &state);
-    // The answer's headers depend on the request's Origin only when somebody listed origins.
+    // The response headers depend on the request's Origin only if CORS origins are configured.
     let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
     let Routed { operation, next } = route(&parts, found, &state);
     let mutates = operation.is_some_and(|operation| operation.def().effect.mutates());
@@ -313,7 +313,7 @@ enum Next {
     Refuse(Problem),
 }
 
-/// Makes the checks that do not depend on the caller.
+/// Runs the checks that do not depend on the caller.
 fn route(parts: &Parts, found: Found, state: &State) -> Routed {
     let operation = if let Found::Operation { operation, .. } = found { Some(operation) } else { None };
     if let Err(problem) = browser::guard(parts, &state.options) {
@@ -341,7 +341,7 @@ fn route(parts: &Parts, found: Found, state: &State) -> Routed {
 }
 
 fn other_method(method: &Method, path: &str, methods: &[&'static str]) -> Problem {
-    // The usual slip is POST for PUT, or the other way round.
+    // The usual mistake is POST instead of PUT, or the reverse.
     let meant = match method.as_str() {
         "POST" if methods.contains(&"PUT") => "PUT".to_owned(),
         "PUT" | "PATCH" if methods.contains(&"POST") => "POST".to_owned(),
@@ -356,7 +356,7 @@ async fn run(operation: Operation, mut call: Call, permission: Result<(), Failur
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
     let (mutates, request_id) = (call.operation.effect.mutates(), call.request_id.clone());
     if let Err(failure) = permission {
-        // This answer does not carry the revision of a namespace that the caller may be a stranger to.
+        // The caller may have no access to the namespace, so this response does not carry its revision.
         let problem = Box::pin(refusal::explain(&mut call, failure.into())).await;
         return fail(&state, problem, &request_id, mutates, false);
     }
@@ -399,7 +399,7 @@ fn fail(state: &State, mut problem: Problem, request_id: &str, mutates: bool, pr
     response
 }
 
-/// A write that was only tried out is answered with what it would have done.
+/// Runs the handler. For a dry run, replaces its response with a report of what the write would have done.
 async fn perform(operation: Operation, call: &mut Call) -> Outcome {
     let outcome = operation.call_handler(call).await;
     match (call.dry_run.as_ref().and_then(|dry_run| dry_run.take()), outcome) {
@@ -412,7 +412,7 @@ async fn perform(operation: Operation, call: &mut Call) -> Outcome {
     }
 }
 
-/// Who answered, and what the answer reflects.
+/// Adds the headers that say which member responded, and at which revision and term.
 fn stamp(headers: &mut HeaderMap, header: &Header) {
     headers.reserve(6);
     headers.insert(TENURE_REVISION, header.revision.into());
@@ -426,7 +426,7 @@ fn stamp(headers: &mut HeaderMap, header: &Header) {
     }
 }
 
-/// A member's name: percent-encoded where a header cannot hold it.
+/// Converts a member's name to a header value, percent-encoding it if necessary.
 fn name_value(name: &str) -> HeaderValue {
     HeaderValue::try_from(name).unwrap_or_else(|_| {
         let encoded = utf8_percent_encode(name, CONTROLS).to_string();
@@ -434,7 +434,7 @@ fn name_value(name: &str) -> HeaderValue {
     })
 }
 
-/// HEAD: the same head, with the length of the body that is not sent.
+/// Turns a response into the response to HEAD: the same headers and `Content-Length`, but no body.
 fn without_body(response: hyper::Response<Body>) -> hyper::Response<Body> {
     let (mut parts, body) = response.into_parts();
     let bodiless = matches!(parts.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);

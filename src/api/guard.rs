@@ -1,8 +1,9 @@
-//! The one guard of REST, gRPC and the JSON gateway: who asks, in which namespace, and whether they may.
+//! The access check that REST, gRPC and the JSON gateway share: it identifies the caller and the namespace, and
+//! authorizes the operation.
 //!
-//! Invariants: it decides only whether a caller may ask for an operation at all, and rights to keys are checked where
-//! the keys are read or written. A public operation never looks at credentials, and must reveal nothing that is stored.
-//! It must not know how a protocol words a refusal.
+//! Invariants: it decides only whether a caller may request an operation at all. Rights to keys are checked where the
+//! keys are read or written. A public operation never looks at credentials, and must reveal no stored data. It must not
+//! know how a protocol formats a refusal.
 
 use super::State;
 use super::credentials::{Credentials, client};
@@ -17,7 +18,7 @@ use hyper::header::HeaderMap;
 use hyper::http::Extensions;
 use std::time::Duration;
 
-/// What an operation is about.
+/// The scope of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
     /// One namespace, which a request can name in several ways.
@@ -62,7 +63,7 @@ pub(super) struct Identified {
     pub(super) service: Service,
     /// When the caller's token expires. A stream must end then.
     pub(super) token_ends_ms: Option<u64>,
-    /// Whether the caller may ask. A denial comes with the caller, so that REST can explain it.
+    /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(super) permission: Result<(), Failure>,
 }
 
@@ -115,7 +116,7 @@ impl Guard<'_> {
             Protocol::Rest => TIMEOUT_DEFAULT_MS,
             Protocol::Etcd => TIMEOUT_ETCD_MS,
         });
-        // What any user may see of the cluster is open to a namespace's users too.
+        // Cluster information that is open to any user is open to a namespace's users too.
         let home =
             (admits == Admits::Users && reach == Reach::Cluster).then(|| service.namespace_table().find_home(caller));
         home.as_ref().unwrap_or(service).auth().admit_for_duty(caller, admits, is_on_call_duty, timeout).await?;

@@ -1,7 +1,7 @@
-//! Words a refusal at a limit: which limit it was, how large things are, and what helps.
+//! Writes the error message for a request that hit a limit: which limit, the actual size, and what to do about it.
 //!
 //! Failures are stored and sent between members of different releases, so one variant may stand for several limits.
-//! The operation and the namespace tell them apart here. It must not change a refusal's status or code.
+//! This module distinguishes them by operation and namespace. It must not change a refusal's status or code.
 
 use super::problem::Problem;
 use super::receive::SMALLER_VALUE;
@@ -18,7 +18,7 @@ use crate::service::auth::EntryRefusal;
 
 const SMALLER_REVERT: &str = "revert the prefixes below this one, one at a time";
 
-/// Words a failure to identify the caller.
+/// Converts a failure to identify the caller into a problem.
 pub(super) fn explain_entry(refusal: EntryRefusal) -> Problem {
     match refusal {
         EntryRefusal::OverRate(service) => {
@@ -36,7 +36,7 @@ pub(super) fn explain_entry(refusal: EntryRefusal) -> Problem {
     }
 }
 
-/// Leaves problems that are not about a limit as they are.
+/// Adds details and a hint to a problem that is about a limit. Returns other problems unchanged.
 pub(super) fn explain(mut problem: Problem, operation: Operation, service: &Service) -> Problem {
     match problem.take_cause() {
         Some(Failure::Rejected(rejection)) => explain_rejection(problem, &rejection, operation, service),
@@ -93,7 +93,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
     }
 }
 
-/// Bytes in flight are not the cause here, because `admit` words its own refusals.
+/// The byte budget is never the cause here, because `admit` writes its own error messages.
 fn explain_overload(problem: Problem, operation: Operation) -> Problem {
     let detail = match operation {
         Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return too_many_passwords(problem),

@@ -1,9 +1,9 @@
-//! The HTTP doors (rank 5): translators onto `service`, and nothing else.
+//! The HTTP APIs (rank 5). They only translate requests into calls to `service`.
 //!
-//! Invariants: a request is decoded, one service method is called, its answer is encoded. Every
-//! failure goes through `status`; unknown parameters and members are refused, never ignored; a request
-//! for a mutation that fails says whether it may have been applied. Each REST operation is one row in
-//! `routes`, and every protocol asks `guard` who is calling. It must not know raft, the machine or storage.
+//! Invariants: a handler decodes the request, calls one service method and encodes the result. Every failure goes
+//! through `status`. Unknown parameters and JSON fields are refused, never ignored. A failed write says whether it may
+//! have been applied. Each REST operation is one row in `routes`, and every protocol identifies the caller through
+//! `guard`. It must not know raft, the state machine or storage.
 
 mod accept;
 mod address;
@@ -44,40 +44,40 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The release of etcd whose API `/version` and `/v1/status` claim to speak.
+/// The etcd release whose API `/version` and `/v1/status` claim to implement.
 pub const ETCD_VERSION: &str = "3.6.5";
 
-/// What the doors need to know of the process's settings.
+/// The settings that the APIs need.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Where the client listener is bound: a loopback address turns the guard against DNS rebinding on.
+    /// The address of the client listener. A loopback address turns on the protection against DNS rebinding.
     pub listen: SocketAddr,
-    /// Origins of browser pages that may call, as `scheme://host[:port]`.
+    /// Allowed CORS origins, as `scheme://host[:port]`.
     pub cors_origins: Vec<String>,
     pub request_bytes_max: usize,
-    /// Which name of a client's certificate is its user's.
+    /// Which name in a client certificate is the user name.
     pub client_naming: Naming,
     pub etcd: EtcdOptions,
-    /// Host names below it begin with a namespace's name.
+    /// The domain whose subdomains select a namespace: `NAME.DOMAIN`.
     pub namespace_domain: Option<String>,
     /// The effective settings for `/v1/config`, secrets masked.
     pub config: watch::Receiver<serde_json::Value>,
 }
 
-/// What only etcd's clients see of the settings.
+/// Settings that affect only etcd clients.
 #[derive(Debug, Clone, Copy)]
 pub struct EtcdOptions {
-    /// How often a watch that wants to hear of progress does.
+    /// The interval between progress notifications, for watches that request them.
     pub progress_every: std::time::Duration,
-    /// How long a watch stream whose client needs a leader goes on without one.
+    /// How long a watch stream that requires a leader stays open without one.
     pub leader_patience: std::time::Duration,
 }
 
-/// What every handler is given.
+/// State that all handlers share.
 #[derive(Debug)]
 pub struct State {
     pub service: Service,
-    /// Complete: everything is registered before the first scrape.
+    /// The metrics registry. Every metric is registered before the first scrape.
     pub registry: Registry,
     pub http: HttpMetrics,
     pub grpc: GrpcMetrics,

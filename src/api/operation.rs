@@ -8,9 +8,10 @@ use crate::service::Admits;
 /// One operation of the HTTP API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route {
-    /// Upper case, as on the wire.
+    /// The HTTP method, in upper case.
     pub method: &'static str,
-    /// As in openapi.yaml; a last segment `{key}` takes the rest of the path, slashes included, `{id}` one.
+    /// The path as in openapi.yaml. A final `{key}` matches the rest of the path, slashes included. `{id}` matches one
+    /// segment.
     pub path: &'static str,
     pub operation_id: &'static str,
 }
@@ -36,7 +37,8 @@ pub(crate) struct OperationDef {
     pub(crate) reach: Reach,
     /// The role `on-call` is admitted wherever operators are. No such operation may send data to another host.
     pub(crate) is_on_call_duty: bool,
-    /// The name of a refusal in the audit log, whichever API was used. etcd has one method for a key and for a range.
+    /// The operation name that the audit log uses for a refusal, in any API. etcd has one method for both a key and a
+    /// range.
     pub(crate) audit_name: &'static str,
     /// The audit log records the request whatever its outcome: logins, and changes to the store, its users or its
     /// members that need more than an ordinary user.

@@ -9,7 +9,7 @@ use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTH
 use hyper::{Response, StatusCode};
 use std::borrow::Cow;
 
-/// Why a request failed, in the words of the API. Boxed: failures are rare and answers are not.
+/// An API error. It is boxed so that rare failures do not enlarge every successful result.
 #[derive(Debug)]
 pub(crate) struct Problem(Box<Inner>);
 
@@ -21,14 +21,14 @@ struct Inner {
     applied: Option<Applied>,
     members: Writer,
     header: Option<Header>,
-    /// A header that names what is possible.
+    /// A response header that lists the supported alternatives, such as `Allow`.
     possible: Option<(HeaderName, String)>,
     retry_after_s: Option<u64>,
     admission: Option<Admission>,
     cause: Option<Failure>,
 }
 
-/// What the dispatcher adds to every problem.
+/// Request context that the dispatcher adds to every problem.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Around<'a> {
     pub(crate) mutates: bool,
@@ -55,7 +55,7 @@ impl Problem {
         Self(Box::new(inner))
     }
 
-    /// Names the parameter (query, header or JSON member) that is at fault.
+    /// Creates an `invalid-parameter` problem for a query parameter, header or JSON field.
     pub(crate) fn parameter(name: &str, detail: impl Into<String>) -> Self {
         Self::new(Code::InvalidParameter, detail).text("parameter", name)
     }
@@ -64,7 +64,7 @@ impl Problem {
         Self::new(Code::InvalidBody, detail)
     }
 
-    /// What is wrong, in a sentence.
+    /// Returns the sentence that describes the error.
     pub(crate) fn detail(&self) -> &str {
         self.0.detail.as_deref().unwrap_or_default()
     }
@@ -74,7 +74,7 @@ impl Problem {
         self
     }
 
-    /// The service's failure that this problem was made from, if any.
+    /// Takes the service failure that caused this problem, if any.
     pub(crate) fn take_cause(&mut self) -> Option<Failure> {
         self.0.cause.take()
     }
@@ -93,7 +93,7 @@ impl Problem {
         self
     }
 
-    /// A member whose value is JSON already.
+    /// Adds a field whose value is already JSON.
     pub(crate) fn raw(mut self, name: &str, json: &[u8]) -> Self {
         self.0.members.raw(name, json);
         self
@@ -119,7 +119,7 @@ impl Problem {
         self
     }
 
-    /// Says in which namespace that was, if it has come to a limit of its own.
+    /// Adds the namespace's name if the problem is about a quota or a limit.
     pub(crate) fn within(mut self, namespace: &str) -> Self {
         if matches!(self.0.code, Code::StorageFull | Code::LimitReached) {
             self.0.detail = self.0.detail.map(|detail| format!("namespace {namespace}: {detail}"));
@@ -128,7 +128,7 @@ impl Problem {
         self
     }
 
-    /// Who answered, unless that is known already.
+    /// Sets the service's response header, unless it is already set.
     pub(crate) fn header_or(mut self, header: Header) -> Self {
         self.0.header.get_or_insert(header);
         self
@@ -139,7 +139,7 @@ impl Problem {
         self
     }
 
-    /// What is possible instead, by the header that HTTP has for it.
+    /// Lists the supported alternatives in a response header such as `Allow` or `Accept`.
     pub(crate) fn possible(mut self, header: HeaderName, all: &[&str]) -> Self {
         self.0.possible = Some((header, all.join(", ")));
         self
@@ -155,14 +155,14 @@ impl Problem {
         self
     }
 
-    /// Says who is missing for a quorum, if that is known.
+    /// Appends the unreachable voters to the detail, if any are known.
     pub(crate) fn for_want_of(&mut self, missing: &[String]) {
         if let Some(detail) = self.0.detail.as_mut().filter(|_| !missing.is_empty()) {
             detail.push_str(&format!("; these voters cannot be reached: {}", missing.join(", ")));
         }
     }
 
-    /// How long the members are that say more than the code does.
+    /// Returns the size in bytes of the problem's extra JSON fields.
     pub(crate) fn members_len(&self) -> usize {
         self.0.members.len()
     }
@@ -171,12 +171,12 @@ impl Problem {
         self.0.code
     }
 
-    /// Who answered, if the failure came after an answer of the service.
+    /// Takes the service's response header. There is one if the failure came after the service responded.
     pub(crate) fn take_header(&mut self) -> Option<Header> {
         self.0.header.take()
     }
 
-    /// The document, without a final newline.
+    /// Returns the problem document, without a final newline.
     pub(crate) fn to_json(&self, around: Around<'_>) -> Vec<u8> {
         let inner = &*self.0;
         let facts = inner.code.facts();
@@ -213,7 +213,7 @@ impl Problem {
         if around.pretty { pretty(&json.into_bytes()) } else { json.into_bytes() }
     }
 
-    /// The members by which a line of a stream tells it, for a surrounding object.
+    /// Writes a short form of the problem into an open JSON object, for a line of a stream.
     pub(crate) fn write_summary(&self, json: &mut Writer) {
         let inner = &*self.0;
         let facts = inner.code.facts();
@@ -235,7 +235,7 @@ impl Problem {
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        // A write that was not proposed in time may be sent again at once.
+        // A write that timed out before it was proposed can be retried at once.
         if facts.retryable && !(around.mutates && self.0.code == Code::Timeout) {
             headers.insert(RETRY_AFTER, self.0.retry_after_s.unwrap_or(1).into());
         }
@@ -256,7 +256,7 @@ impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
         let verdict = verdict(&failure);
         let detail = match &failure {
-            // What is wrong inside is for the log, not for whoever sent the request.
+            // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
             Failure::Rejected(_) | Failure::Unavailable { .. } => failure.to_string(),
         };

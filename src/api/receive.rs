@@ -1,4 +1,4 @@
-//! Reading a request's body: bounded in bytes and in time, and admitted before it is read.
+//! Reads a request body, with limits on size and time. The body is charged to the byte budget before it is read.
 
 use super::call::{Call, admit};
 use super::problem::Problem;
@@ -14,14 +14,14 @@ use sync_wrapper::SyncWrapper;
 pub(super) const SMALLER_VALUE: &str = "send less, or raise `max-request-bytes` on all members";
 /// A body of unknown length is admitted in steps of this size, as it arrives.
 const STEP_BYTES: usize = 64 << 10;
-/// What a request costs besides its body.
+/// Fixed overhead that every request is charged in the byte budget, on top of its body.
 const REQUEST_BYTES: usize = 512;
-/// A refused body is read to its end, and forgotten, if no more than this is left of it.
+/// A refused body is read to its end and discarded if at most this many bytes remain.
 const DISCARD_BYTES_MAX: u64 = 8 << 20;
 const DISCARD_TIME: Duration = Duration::from_secs(2);
 
-/// The whole body. Too long a one is refused before it is read, if it says so, else where it passes
-/// the limit.
+/// Reads the whole body. An oversized body is refused before reading if it declares its length, and otherwise as soon
+/// as it exceeds the limit.
 pub(crate) async fn whole(call: &mut Call) -> Result<Bytes, Problem> {
     let max = call.state.options.request_bytes_max;
     let mut reader = Reader::new(call)?;
@@ -31,7 +31,7 @@ pub(crate) async fn whole(call: &mut Call) -> Result<Bytes, Problem> {
         return Err(too_large("body", announced, max));
     }
     let admitted = announced.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(max);
-    // One permit for the most it can be: it is only ever held for as long as the body is slow.
+    // Take one permit for the largest possible size. It is held for long only if the body arrives slowly.
     call.admission = Some(admit(&call.state.service, admitted.min(max) + REQUEST_BYTES)?);
     let Some(first) = reader.next(call).await? else { return Ok(Bytes::new()) };
     let mut all = match reader.body.as_ref().is_none_or(hyper::body::Body::is_end_stream) {
@@ -58,17 +58,17 @@ pub(crate) fn too_large(what: &str, bytes: Option<u64>, limit: usize) -> Problem
     problem.count("limit_bytes", limit as u64).hint(SMALLER_VALUE)
 }
 
-/// The body's chunks, at no less than the minimal rate.
+/// Reads a body chunk by chunk and enforces the minimum transfer rate.
 #[derive(Debug)]
 pub(crate) struct Reader {
     body: Option<axum::body::Body>,
     received: u64,
-    /// On the monotonic clock: the grace begins with the reading.
+    /// The start of the grace period on the monotonic clock. It starts when reading starts.
     since: Duration,
 }
 
 impl Reader {
-    /// Takes the request's body. An encoded one is refused: it would be stored as it came.
+    /// Takes the request's body. Refuses a `Content-Encoding`, because the body would be stored undecoded.
     pub(crate) fn new(call: &mut Call) -> Result<Self, Problem> {
         let encoding = call.parts.headers.get(CONTENT_ENCODING);
         if encoding.is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
@@ -76,7 +76,7 @@ impl Reader {
                 .hint("send the body as it is, without Content-Encoding")
                 .possible(ACCEPT_ENCODING, &["identity"]));
         }
-        // hyper refuses lengths that are not numbers, but one beyond u64 would read as unknown.
+        // hyper refuses lengths that are not numbers, but one that overflows u64 would be treated as unknown.
         let announced = call.parts.headers.get(CONTENT_LENGTH);
         if announced.is_some_and(|length| length.to_str().ok().and_then(|text| text.parse::<u64>().ok()).is_none()) {
             return Err(Problem::body("Content-Length is not a number of bytes"));
@@ -92,24 +92,24 @@ impl Reader {
         self.body.as_ref().map_or(Some(0), |body| body.size_hint().exact())
     }
 
-    /// Lets the sender finish, within bounds: one that is still writing when the connection closes
-    /// sees that break and never reads the answer. Whoever asked for leave to send waits for it.
+    /// Drains the body, within limits. A client that is still writing when the connection closes gets a write error and
+    /// never reads the response. A client that sent `Expect` is waiting, so there is nothing to drain.
     pub(crate) async fn discard(&mut self, call: &Call) {
         if call.parts.headers.contains_key(EXPECT) || self.announced().is_some_and(|bytes| bytes > DISCARD_BYTES_MAX) {
             return;
         }
         let end = self.received + DISCARD_BYTES_MAX;
         let rest = async { while self.received <= end && matches!(self.next(call).await, Ok(Some(_))) {} };
-        // One that has stopped sending is not waited for: it reads.
+        // Do not wait for a client that has stopped sending, because it is reading the response.
         drop(tokio::time::timeout(DISCARD_TIME, rest).await);
     }
 
-    /// Waiting for this long must not count as the sender's slowness.
+    /// Extends the deadline by `pause`, so that our own waiting does not count against the sender.
     pub(crate) fn excuse(&mut self, pause: Duration) {
         self.since += pause;
     }
 
-    /// The next chunk; `None` at the end.
+    /// Returns the next chunk, or `None` at the end.
     pub(crate) async fn next(&mut self, call: &Call) -> Result<Option<Bytes>, Problem> {
         let Some(body) = &mut self.body else { return Ok(None) };
         loop {
@@ -126,7 +126,7 @@ impl Reader {
                     return Err(Problem::body("the body broke off"));
                 }
                 Some(Ok(frame)) => {
-                    // Trailers say nothing to us.
+                    // Ignore trailers.
                     let Ok(chunk) = frame.into_data() else { continue };
                     self.received += chunk.len() as u64;
                     return Ok(Some(chunk));
@@ -135,14 +135,14 @@ impl Reader {
         }
     }
 
-    /// For streams: a permit for the bytes that are held at a time.
+    /// Reserves budget for the part of a streamed body that is in memory at one time.
     pub(crate) fn admit(&self, call: &mut Call) -> Result<(), Problem> {
         call.admission = Some(admit(&call.state.service, STEP_BYTES)?);
         Ok(())
     }
 }
 
-/// How much longer a sender may take for its next bytes.
+/// Returns how long the sender has left to deliver its next bytes.
 fn left(received: u64, passed: Duration) -> Duration {
     let allowed = BODY_GRACE_S.saturating_add(received / BODY_RATE_BYTES_PER_S);
     Duration::from_secs(allowed).saturating_sub(passed)

@@ -1,4 +1,5 @@
-//! Explains a refused request of REST: to the caller by what it may do, and to the audit log by what it was about.
+//! Explains a forbidden REST request. The caller gets a list of its rights, and the audit log gets the request's
+//! target.
 //!
 //! It must not change a refusal's status or code, or reveal anything but the caller's own rights.
 
@@ -9,13 +10,13 @@ use super::status::Code;
 use serde::Deserialize;
 use std::time::Duration;
 
-/// The audit log records which item of these a refused request was about.
+/// For a refused request to one of these collections, the audit log records the name of the item.
 const COLLECTIONS: [&str; 5] = ["users", "roles", "tokens", "members", "namespaces"];
 const RULES_SHOWN_MAX: usize = 8;
 /// How long a refusal waits for a body that names its target.
 const BODY_WAIT: Duration = Duration::from_secs(1);
 
-/// Leaves other problems as they are.
+/// Records the failure in the audit trail, and adds a hint to a `forbidden` problem. Returns other problems unchanged.
 pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
     if let (Some(trail), Some(failure)) = (&call.trail, problem.cause()) {
         trail.failed(failure);
@@ -45,7 +46,7 @@ pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
     }
 }
 
-/// Reads the name in the path, or else in the body.
+/// Reads the target's name from the path, or else from the body.
 async fn read_target_name(call: &mut Call) -> Option<String> {
     #[derive(Deserialize)]
     struct Named {

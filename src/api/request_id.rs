@@ -1,4 +1,4 @@
-//! The id that a request has in its answer, in logs and in the audit log.
+//! The id that identifies a request in its response, in logs and in the audit log.
 
 use super::State;
 use crate::env::Entropy;

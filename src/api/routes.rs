@@ -32,7 +32,7 @@ macro_rules! operations {
         $effect:ident, $admits:ident, $reach:ident $(, $field:ident = $value:literal)*
         => $($handler:ident)::+ $(($argument:expr))? $($inline:ident)?;
     )+) => {
-        /// What a request asks for. Its number is its position in `ROUTES`.
+        /// A REST operation. Its discriminant is its index in `ROUTES`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Operation { $($operation),+ }
 
@@ -174,14 +174,14 @@ operations! {
 
     NamespaceList GET "/v1/namespaces" "namespaceList": Reads, Root, Cluster => namespaces::get_all;
     NamespaceAdd POST "/v1/namespaces" "namespaceAdd": WritesUnfenced, Root, Cluster => namespaces::add;
-    // Whoever may use a namespace may see what it holds.
+    // Any user of a namespace may see what it holds.
     NamespaceGet GET "/v1/namespaces/{name}" "namespaceGet": Reads, Users, Namespace => namespaces::get;
     NamespacePatch PATCH "/v1/namespaces/{name}" "namespacePatch": WritesUnfenced, Root, Cluster => namespaces::patch;
     NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete":
         WritesUnfenced, Root, Cluster => namespaces::delete;
 
     StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace => maintenance::status;
-    // It reveals everybody's keys.
+    // Needs root, because it reveals every user's keys.
     TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster => top::get;
     HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::hash;
     ConfigGet GET "/v1/config" "configGet":
@@ -227,7 +227,7 @@ fn box_future<'a, F: Future<Output = Outcome> + Send + 'a>(start: impl FnOnce() 
 /// All operations of one path.
 #[derive(Debug)]
 struct Path {
-    /// Of a path with `{key}`: what stands before it.
+    /// The path, without a final `{key}`.
     text: &'static str,
     wildcard: bool,
     operations: Vec<(&'static str, Operation)>,
@@ -249,20 +249,20 @@ fn paths() -> Vec<Path> {
     paths
 }
 
-/// What a method and a path name.
+/// The result of matching a method and a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Found {
-    /// `rest` is where in the path the `{key}` or `{id}` begins.
+    /// `rest` is the offset in the path at which `{key}` or `{id}` begins.
     Operation {
         operation: Operation,
         rest: usize,
     },
-    /// The path exists, with these methods.
+    /// The path exists, but only with these methods.
     OtherMethods(Vec<&'static str>),
     Nothing,
 }
 
-/// The router of all routes: `handle` is told what was found, also where nothing was.
+/// Builds the router. It calls `handle` with the match result for every request, even if nothing matched.
 pub(crate) fn router<S, H, F>(handle: H) -> Router<S>
 where
     S: Clone + Send + Sync + 'static,
@@ -278,14 +278,14 @@ where
         let mut methods = MethodRouter::new().fallback(endpoint(Found::OtherMethods(methods(&path))));
         for &(method, operation) in &path.operations {
             let found = Found::Operation { operation, rest: path.text.find('{').unwrap_or(path.text.len()) };
-            // axum's filter for GET takes HEAD too; a stream's HEAD is refused.
+            // axum's GET filter also matches HEAD, but streams must refuse HEAD.
             if method == "GET" && operation.streams() {
                 methods = methods.on(MethodFilter::HEAD, endpoint(Found::OtherMethods(vec!["GET"])));
             }
             methods = methods.on(filter(method), endpoint(found));
         }
         router = if path.wildcard {
-            // A wildcard does not take nothing: the empty key is for the handler to refuse.
+            // A wildcard does not match an empty key. Route that separately, so that the handler can refuse it.
             router.route(&format!("{}{{*key}}", path.text), methods.clone()).route(path.text, methods)
         } else {
             router.route(path.text, methods)

@@ -1,13 +1,13 @@
-//! The one table from failures to what HTTP clients see. Every match is exhaustive: a new rejection
-//! does not compile until it has its row here.
+//! The single mapping from failures to HTTP statuses and error codes. Every match is exhaustive, so a new rejection
+//! does not compile until it has a row here.
 
 use super::json::Writer;
 use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 
-/// The codes, and the list of all of them for the tests.
+/// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
     ($($code:ident,)*) => {
-        /// Stable names that clients switch on.
+        /// Stable error codes that clients match on.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Code {
             $($code,)*
@@ -91,14 +91,14 @@ codes! {
     LimitReached,
 }
 
-/// What is known of a write that was not acknowledged.
+/// Whether a failed write may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Applied {
     No,
     Unknown,
 }
 
-/// A code's row.
+/// The fixed properties of an error code.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Facts {
     pub(crate) status: u16,
@@ -232,7 +232,7 @@ impl Code {
     }
 }
 
-/// A failure's row, with the members that only this failure has.
+/// A failure's error code, with the JSON fields specific to that failure.
 #[derive(Debug)]
 pub(crate) struct Verdict {
     pub(crate) code: Code,
@@ -245,7 +245,7 @@ pub(crate) fn verdict(failure: &Failure) -> Verdict {
     let (code, applied) = match failure {
         Failure::Rejected(rejection) => (rejected(rejection, &mut members), Applied::No),
         Failure::Unavailable { why, outcome } => unavailable(*why, *outcome),
-        // What broke may have broken after the write was logged.
+        // The fault may have occurred after the write was logged.
         Failure::Fault(_) => (Code::Internal, Applied::Unknown),
     };
     Verdict { code, applied, members }
@@ -354,7 +354,7 @@ fn rejected(rejection: &Rejection, members: &mut Writer) -> Code {
             members.text("lease", &format!("{lease:016x}"));
             Code::SharedLease
         }
-        // Only what the lessor proposes can be late for its term, and nobody is answered with it.
+        // Only the lessor's proposals can have a stale term, so no client ever gets this.
         Rejection::StaleTerm { .. } => Code::NoLeader,
         Rejection::Fenced { of, token, holder } => {
             members.text(of.kind.singular(), &of.name);
@@ -434,7 +434,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// The contract: changing a line here is changing what clients switch on.
+    /// The API contract. Clients match on these codes, so changing a line affects them.
     const GOLDEN: &str = "\
 400 invalid-parameter
 400 invalid-body

@@ -1,4 +1,4 @@
-//! Answers that last no longer than the token they were asked for with.
+//! Ends a streaming response when the caller's token expires.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -11,23 +11,23 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::Sleep;
 
-/// How a stream ends with its token.
+/// How a stream ends when the token expires.
 #[derive(Debug)]
 pub(super) enum Last {
-    /// In the middle, so that nobody takes what there was for everything.
+    /// Abort with an error, so that the client does not mistake a partial response for a complete one.
     Broken,
-    /// gRPC has words for it.
+    /// End with these trailers, which is how gRPC reports an error.
     Trailers(HeaderMap),
 }
 
 struct Until {
-    /// `None` once the token has ended: whatever it held is free.
+    /// The inner body. It is dropped when the token expires, which frees its resources.
     body: Option<Body>,
     over: Pin<Box<Sleep>>,
     last: Option<Last>,
 }
 
-/// Cuts a stream off after this time; what is whole already goes out as it is.
+/// Cuts a stream off after `left`. A body of known length is returned unchanged.
 pub(super) fn until(body: Body, left: Duration, last: Last) -> Body {
     if body.size_hint().exact().is_some() {
         return body;

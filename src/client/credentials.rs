@@ -1,7 +1,7 @@
-//! Who a request says it is from.
+//! The credentials that a request is sent with.
 //!
-//! Invariant: what is secret leaves only with a request: `Debug` does not show it, and a printed `curl` line asks
-//! for it or names the variable that holds it.
+//! Invariant: secrets leave the process only in requests. `Debug` does not show them, and a printed `curl` line prompts
+//! for them or names the variable that holds them.
 
 use super::{Error, quote};
 use base64::Engine as _;
@@ -35,14 +35,14 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// A user by name only: enough to print a request, not to send it.
+    /// Creates credentials with only a user name. That is enough to print a request, but not to send it.
     #[must_use]
     pub fn named(user: impl Into<String>) -> Self {
         Self { user: Some(user.into()), ..Self::default() }
     }
 
     /// # Errors
-    /// HTTP has no way to say such a name.
+    /// The name is empty or contains a colon, which HTTP Basic authentication cannot carry.
     pub fn password(user: &str, password: &str) -> Result<Self, Error> {
         if user.is_empty() || user.contains(':') {
             return Err(Error::Usage("a user's name is not empty and has no colon".to_owned()));
@@ -62,7 +62,7 @@ impl Credentials {
     }
 
     /// # Errors
-    /// What is no token.
+    /// The token is empty or has characters other than visible ASCII.
     pub fn token(token: &str) -> Result<Self, Error> {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Error::Usage("a token is not empty and has only visible ASCII characters".to_owned()));
@@ -71,7 +71,7 @@ impl Credentials {
         Ok(Self { header: Some(header), ..Self::default() })
     }
 
-    /// In that namespace: for requests that have no query to say it, as those of gRPC.
+    /// Sets the namespace, for requests that have no query to carry it, such as gRPC calls.
     #[must_use]
     pub fn within(self, namespace: Option<String>) -> Self {
         Self { namespace, ..self }
@@ -92,13 +92,13 @@ impl Credentials {
         fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
     }
 
-    /// As it stands after `Authorization:`, for those who write their own requests.
+    /// Returns the value of the `Authorization` header, for callers that build their own requests.
     #[must_use]
     pub fn authorization(&self) -> Option<&str> {
         self.header().and_then(|header| header.to_str().ok())
     }
 
-    /// Words of a `curl` line.
+    /// Returns the `curl` arguments for these credentials.
     pub(super) fn curl_words(&self) -> String {
         match (&self.user, &self.header) {
             // curl asks for the password.
@@ -110,7 +110,7 @@ impl Credentials {
 }
 
 fn secret(text: &str, what: &str) -> Result<HeaderValue, Error> {
-    // The error of the header's own would show its text.
+    // Discard the header's own error, which could reveal the secret.
     let mut header = HeaderValue::from_str(text).map_err(|_| Error::Usage(format!("{what} that cannot be sent")))?;
     header.set_sensitive(true);
     Ok(header)

@@ -1,15 +1,15 @@
-//! A request as the `curl` line that does the same, quoted for a POSIX shell.
+//! Prints a request as the equivalent `curl` command, quoted for a POSIX shell.
 
 use super::{Body, Credentials, Method, Request};
 use crate::model::quote;
 use crate::net::tls::ClientFiles;
 use std::fmt::Write as _;
 
-/// The line that sends `request` to `base` (`http://HOST:PORT`); secrets are not in it.
+/// Returns the command that sends `request` to `base` (`http://HOST:PORT`). It contains no secrets.
 #[must_use]
 pub fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials: &Credentials) -> String {
     let mut line = String::new();
-    // A value that no shell word can hold is piped in.
+    // A body that cannot be a shell argument is piped in.
     let piped = match &request.body {
         Body::Inline(bytes) if !fits_a_word(bytes) => {
             write_words(&mut line, &["printf", &quote(printf_escaped(bytes).as_bytes()), "|", ""]);
@@ -57,7 +57,8 @@ fn write_words(line: &mut String, words: &[&str]) {
     line.push_str(&words.join(" "));
 }
 
-/// A shell word holds any UTF-8 but NUL; other control characters would wreck the terminal it is shown on.
+/// Checks whether the bytes can be a shell argument. An argument can hold any UTF-8 but NUL. Other control characters,
+/// except newline and tab, would garble the terminal.
 fn fits_a_word(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok_and(|text| !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t'))
 }
@@ -127,7 +128,7 @@ mod tests {
         assert_eq!(curl_line(BASE, &stdin), "curl --data-binary @- http://127.0.0.1:2379/v1/txn");
     }
 
-    /// Lets a real shell split the line and compares what each program would see.
+    /// Runs the command in a real shell and checks the arguments that curl would get.
     #[test]
     fn a_shell_reads_back_what_was_meant() {
         for body in [&b"plain"[..], b"", b"it's $HOME `x` \"q\" \\ !", b"two\nlines\n", b"@file", "grüße".as_bytes()]

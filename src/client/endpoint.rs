@@ -1,4 +1,4 @@
-//! Where a member is: `HOST[:PORT]`, `http://HOST[:PORT]` or `https://HOST[:PORT]`; and connections to it.
+//! A member's address (`HOST[:PORT]`, `http://HOST[:PORT]` or `https://HOST[:PORT]`), and connections to it.
 
 use super::Error;
 use crate::net::tls::{ClientFiles, ClientTls};
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 const DEFAULT_PORT: u16 = 2379;
 
-/// How long a connection to it may take.
+/// The timeouts for connecting and for unacknowledged data.
 const PATIENCE: Patience = Patience { connect: Duration::from_secs(5), unacknowledged: Duration::from_secs(30) };
 
-/// A normalised base URL, without a trailing slash, and how it is met.
+/// A normalised base URL without a trailing slash, and its TLS configuration.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
     base: String,
@@ -21,7 +21,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// One that speaks no TLS.
+    /// Parses a plaintext endpoint. Refuses `https://`.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let parsed = Self::read(text, "http")?;
         if parsed.base.starts_with("https://") {
@@ -30,10 +30,10 @@ impl Endpoint {
         Ok(parsed)
     }
 
-    /// Whoever gives files for TLS means it where no scheme is said.
+    /// Parses endpoints. If TLS files are given, an endpoint without a scheme uses `https`.
     ///
     /// # Errors
-    /// A text is no endpoint, or the files cannot be used.
+    /// An endpoint is invalid, or the files cannot be used.
     pub fn parse_all<'a>(texts: impl Iterator<Item = &'a str>, files: &ClientFiles) -> Result<Vec<Self>, Error> {
         let scheme = if *files == ClientFiles::default() { "http" } else { "https" };
         let mut endpoints: Vec<Self> = texts.map(|text| Self::read(text, scheme)).collect::<Result<_, _>>()?;
@@ -46,7 +46,7 @@ impl Endpoint {
     }
 
     fn read(text: &str, scheme: &str) -> Result<Self, Error> {
-        // What stands before an @ may be a password.
+        // The text before an @ may be a password, so keep it out of error messages.
         let shown = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("…@{host}"));
         let wrong = |why: &str| Error::Usage(format!("endpoint {shown:?}: {why}"));
         if text.contains('@') {
@@ -78,16 +78,16 @@ impl Endpoint {
         self.tls.as_ref()
     }
 
-    /// A connection for HTTP/1.1.
+    /// Opens a connection for HTTP/1.1.
     ///
     /// # Errors
-    /// Nothing answers there, or one end refuses the other.
+    /// The endpoint is unreachable, or the TLS handshake fails.
     pub async fn dial(&self) -> io::Result<Wire> {
         let security = self.tls.as_ref().map_or(Security::Plain, |tls| Security::Tls(tls.http1()));
         security.dial(&self.authority, PATIENCE).await
     }
 
-    /// A connection for HTTP/2.
+    /// Opens a connection for HTTP/2.
     pub(super) async fn dial_http2(self) -> io::Result<Wire> {
         self.tls.map_or(Security::Plain, Security::Tls).dial(&self.authority, PATIENCE).await
     }
@@ -97,7 +97,7 @@ impl Endpoint {
         &self.base
     }
 
-    /// `HOST:PORT`.
+    /// Returns `HOST:PORT`.
     #[must_use]
     pub fn authority(&self) -> &str {
         &self.authority

@@ -1,4 +1,4 @@
-//! Entries as the API's JSON spells them: `key` or `key_base64`, `value` or `value_base64`, never both.
+//! Entries in the API's JSON form. Each has `key` or `key_base64`, and `value` or `value_base64`, never both.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -39,14 +39,14 @@ impl Entry {
         BytesForm { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.bytes()
     }
 
-    /// Bytes of the value, whether or not it was sent.
+    /// Returns the value's size in bytes, even if the value itself was not sent.
     #[must_use]
     pub fn value_len(&self) -> u64 {
         self.size.unwrap_or_else(|| u64::try_from(self.value_bytes().len()).unwrap_or(u64::MAX))
     }
 }
 
-/// One of the two spellings of some bytes.
+/// Bytes given either as text or as base64.
 #[derive(Debug, Clone, Copy)]
 pub struct BytesForm<'a> {
     pub text: Option<&'a str>,
@@ -64,7 +64,7 @@ impl BytesForm<'_> {
     }
 }
 
-/// The member that spells `bytes` in JSON, such as `("value_base64", "/w==")`.
+/// Returns the JSON field name and value for `bytes`, such as `("value_base64", "/w==")`.
 #[must_use]
 pub fn form_of(name: &str, bytes: &[u8]) -> (String, String) {
     match std::str::from_utf8(bytes) {

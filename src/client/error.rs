@@ -1,11 +1,11 @@
-//! What can go wrong, sorted by what the caller can conclude from it.
+//! Client errors, classified by what the caller can conclude from them.
 
 use crate::net::root_cause;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-/// Whether a refused or lost write happened.
+/// Whether a refused or lost write may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Applied {
@@ -13,7 +13,7 @@ pub enum Applied {
     Unknown,
 }
 
-/// An RFC 9457 document with the API's own members.
+/// An RFC 9457 problem document, with the API's extra fields.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Problem {
     #[serde(default)]
@@ -36,21 +36,21 @@ pub struct Problem {
     pub request_id: Option<String>,
     #[serde(flatten)]
     pub more: Map<String, Value>,
-    /// The document as it came.
+    /// The raw document as it was received.
     #[serde(skip)]
     pub document: String,
 }
 
-/// What a script would want to tell apart.
+/// The categories of error that a script would want to distinguish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     NotFound,
-    /// CAS, transaction, fence, or an import that must not overwrite.
+    /// A CAS, transaction or fence failed, or an import found a key that it must not overwrite.
     ConditionFailed,
-    /// Held by another, out of range, rate limited.
+    /// A claim is held by someone else, a counter is out of range, or a rate limit is reached.
     Held,
     Denied,
-    /// Nothing happened; later or elsewhere it may.
+    /// Nothing happened. A retry, later or on another member, may succeed.
     Unavailable,
     /// The write may have happened.
     OutcomeUnknown,
@@ -63,16 +63,16 @@ pub enum Kind {
 pub enum Error {
     #[error("{}", .0.summary())]
     Refused(Box<Problem>),
-    /// No byte was sent.
+    /// The connection failed before anything was sent.
     #[error("cannot reach {endpoint}: {message}")]
     Unreachable { endpoint: String, message: String },
-    /// One end refused the other before a byte was sent.
+    /// The TLS handshake failed before anything was sent.
     #[error("no secure connection to {endpoint}: {message}")]
     Insecure { endpoint: String, message: String },
-    /// A read whose answer did not come.
+    /// A read got no response.
     #[error("no answer from {endpoint}: {message}")]
     NoAnswer { endpoint: String, message: String },
-    /// A write was sent and its answer did not come.
+    /// A write was sent but got no response.
     #[error("no answer from {endpoint}: {message}; the write may have happened")]
     Lost { endpoint: String, message: String },
     #[error("{endpoint} does not answer as a tenure member: {message}")]
@@ -103,7 +103,7 @@ impl Error {
         }
     }
 
-    /// Whether another endpoint may be asked the same.
+    /// Returns true if the request may be retried on another endpoint.
     pub(super) fn may_go_elsewhere(&self, read_only: bool) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => true,
@@ -118,7 +118,7 @@ impl Error {
 }
 
 impl Problem {
-    /// Decodes an answer; one that is no problem document still tells its status and text.
+    /// Decodes an error response. One that is not a problem document keeps its status and text.
     pub(super) fn decode(status: u16, body: &[u8]) -> Self {
         let text = String::from_utf8_lossy(body).trim().to_owned();
         let decoded = serde_json::from_slice::<Problem>(body).ok().filter(|problem| !problem.code.is_empty());
@@ -128,7 +128,7 @@ impl Problem {
             status,
             detail: (!text.is_empty()).then(|| text.clone()),
             hint: None,
-            // Without the document nothing is known of a write that some proxy answered for.
+            // Without a problem document the response may be a proxy's, so a write's outcome is unknown.
             applied: (status >= 500).then_some(Applied::Unknown),
             retryable: false,
             revision: None,
@@ -141,14 +141,14 @@ impl Problem {
         problem
     }
 
-    /// The problem that a stream ends with once its head is sent.
+    /// Parses a line of a stream as a problem, which is how a stream reports an error after its headers.
     pub(super) fn from_line(line: &[u8]) -> Option<Self> {
         #[derive(Deserialize)]
         struct Line {
             r#type: String,
             problem: Option<Value>,
         }
-        // Lines are many: only what looks like a problem is parsed.
+        // There are many lines, so parse only those that look like a problem.
         if !line.windows(9).any(|window| window == b"\"problem\"") {
             return None;
         }
@@ -163,7 +163,7 @@ impl Problem {
 
     #[must_use]
     pub fn kind(&self) -> Kind {
-        // A refusal is certain even where parts of the request were carried out before it.
+        // A refusal is definite even if parts of the request were applied before it.
         if self.applied == Some(Applied::Unknown) && self.status >= 500 {
             return Kind::OutcomeUnknown;
         }

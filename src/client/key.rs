@@ -1,13 +1,13 @@
-//! Keys and other bytes in URLs. A key is the rest of the path, percent-encoded; `/` stays readable.
-//! Keys that clients or proxies on the way might rewrite travel as base64url instead.
+//! Encodes keys and other bytes for URLs. A key is the rest of the path, percent-encoded except for `/`. Keys that
+//! clients or proxies might rewrite are sent as base64url instead.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
-/// RFC 3986's unreserved characters stay.
+/// Encodes everything except RFC 3986's unreserved characters.
 const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// In a query value these are harmless too, and prefixes stay readable.
+/// Also leaves `/`, `:` and `,` unencoded. They are harmless in a query value, and prefixes stay readable.
 const QUERY_VALUE: &AsciiSet = &COMPONENT.remove(b'/').remove(b':').remove(b',');
 const PATH: &AsciiSet = &QUERY_VALUE.remove(b'@').remove(b'=');
 
@@ -21,10 +21,10 @@ pub(super) fn encode_query_value(bytes: &[u8]) -> String {
     percent_encode(bytes, QUERY_VALUE).to_string()
 }
 
-/// The path's rest for `key`, and whether it needs `key_encoding=base64url`.
+/// Encodes `key` for a path, and returns whether it needs `key_encoding=base64url`.
 ///
-/// URL libraries and proxies resolve `.` and `..` and merge slashes even when these are percent-encoded. Some also
-/// turn backslashes into slashes, or refuse control bytes. Such keys go as base64url.
+/// URL libraries and proxies resolve `.` and `..` and merge slashes even when these are percent-encoded. Some also turn
+/// backslashes into slashes, or refuse control bytes. Such keys are sent as base64url.
 #[must_use]
 pub fn encode_key_path(key: &[u8]) -> (String, bool) {
     if is_fragile(key) { (URL_SAFE_NO_PAD.encode(key), true) } else { (percent_encode(key, PATH).to_string(), false) }

@@ -1,10 +1,11 @@
-//! Newline-delimited JSON from a stream of chunks, one bounded line at a time.
+//! Reads newline-delimited JSON from a stream of chunks, one line of bounded length at a time.
 
 use super::{Error, Problem, Stream};
 use bytes::{Bytes, BytesMut};
 use serde::de::IgnoredAny;
 
-/// The longest line: an entry of the largest request (64 MiB), each byte escaped as `\u0000`, with its names.
+/// The longest line: an entry of the largest request (64 MiB) with every byte escaped as `\u0000`, plus its field
+/// names.
 const LINE_BYTES_MAX: usize = 385 << 20;
 
 #[derive(Debug)]
@@ -24,11 +25,11 @@ impl Lines {
         Self { stream, buffer: BytesMut::new(), searched: 0, ended: false, missing }
     }
 
-    /// The next line without its newline; empty lines are skipped. `None` at a clean end: a stream that
-    /// breaks off, or ends with a problem, is an error, so that half a listing is never taken for all of it.
+    /// Returns the next non-empty line without its newline, or `None` at a clean end. A stream that is truncated or
+    /// ends with a problem is an error, so a partial listing is never mistaken for a complete one.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let line = self.next_line().await?;
-        // A proxy that speaks HTTP/1.0 to the member, as nginx does by default, ends a broken stream like a whole one.
+        // A proxy that speaks HTTP/1.0 to the member, as nginx does by default, makes a truncated stream look complete.
         let is_cut = match &line {
             Some(line) => self.ended && serde_json::from_slice::<IgnoredAny>(line).is_err(),
             None => self.missing > 0,

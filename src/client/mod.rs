@@ -1,12 +1,11 @@
-//! The Rust client of the REST API (rank 5): what the CLI and the tests speak to a member with; and one of
-//! etcd's API, to copy an etcd.
+//! The Rust client for the REST API (rank 5), which the CLI and the tests use. It also has a client for etcd's API, for
+//! copying from an etcd.
 //!
-//! Invariants: a request is built once, as data, and is then either sent or printed as a `curl` line.
-//! A request goes to another endpoint only when the first certainly did nothing with it: no byte was
-//! sent, or it was a read, or the answer said `applied: no` and that a retry may help. A write whose
-//! connection broke moves on only if it is safe to repeat. Every failure
-//! says whether a write may have happened. The only home of reqwest. It must not know the service, the
-//! machine, terminals or exit codes.
+//! Invariants: a request is built once, as data, and is then either sent or printed as a `curl` line. It is retried on
+//! another endpoint only if the first certainly did not apply it: nothing was sent, it was a read, or the response was
+//! retryable and said `applied: no`. A write whose connection broke is retried only if it is safe to repeat. Every
+//! error says whether a write may have been applied. Only this module uses reqwest. It must not know the service, the
+//! state machine, terminals or exit codes.
 
 mod credentials;
 mod curl;

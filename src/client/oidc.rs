@@ -1,7 +1,7 @@
-//! What the command line asks a company's identity provider (OpenID Connect) for: a token, against a code that somebody
-//! confirms in a browser, and a new one before its end.
+//! The CLI's OpenID Connect client. It gets a token by the device flow, in which the user confirms a code in a browser,
+//! and refreshes the token before it expires.
 //!
-//! Invariant: tokens and codes for devices are in no message.
+//! Invariant: tokens and device codes never appear in messages.
 
 use super::{Error, encode_component};
 use crate::net::root_cause;
@@ -14,10 +14,11 @@ use std::fmt;
 use std::time::Duration;
 
 const WITHIN: Duration = Duration::from_secs(10);
-/// Asked for where the provider offers them; groups often give the roles, and the last one new tokens without a browser.
+/// The scopes to request if the provider supports them. `groups` often determines the roles, and `offline_access`
+/// allows refreshing without a browser.
 const SCOPES: [&str; 5] = ["openid", "profile", "email", "groups", "offline_access"];
 const DEVICE: &str = "urn:ietf:params:oauth:grant-type:device_code";
-/// By the standard, if the provider does not say it.
+/// The standard's polling interval, used if the provider gives none.
 const INTERVAL_S: u64 = 5;
 const SLOWER: Duration = Duration::from_secs(5);
 
@@ -37,7 +38,7 @@ struct Description {
     scopes_supported: Vec<String>,
 }
 
-/// To be confirmed in a browser.
+/// A device code that the user has to confirm in a browser.
 #[derive(Deserialize)]
 pub struct Device {
     device_code: String,
@@ -48,7 +49,7 @@ pub struct Device {
     interval: Option<u64>,
 }
 
-/// What logs in, and what gets the next one.
+/// An ID token to log in with, and the refresh token that gets the next one.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub struct Tokens {
     pub id_token: String,
@@ -67,7 +68,7 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// An error answer of the provider.
+/// An error response from the provider.
 struct Refusal {
     code: String,
     text: String,
@@ -83,8 +84,10 @@ impl Refusal {
 }
 
 impl Provider {
+    /// Fetches the provider's discovery document.
+    ///
     /// # Errors
-    /// It does not answer, or not as one should.
+    /// The provider is unreachable, or its response is invalid.
     pub async fn find(issuer: &str, client_id: &str) -> Result<Self, Error> {
         let tls = ClientTls::load(&ClientFiles::default()).map_err(|error| Error::local("TLS", &error))?;
         let http = reqwest::Client::builder()
@@ -104,8 +107,10 @@ impl Provider {
         Ok(Self { http, issuer: issuer.to_owned(), client_id: client_id.to_owned(), described })
     }
 
+    /// Starts the device flow.
+    ///
     /// # Errors
-    /// It has no such codes, or not for this client.
+    /// The provider does not offer the device flow, or not to this client.
     pub async fn device(&self) -> Result<Device, Error> {
         let Some(url) = &self.described.device_authorization_endpoint else {
             return Err(wrong(&self.issuer, "it offers no log-in by a code (device flow)"));
@@ -117,10 +122,10 @@ impl Provider {
         serde_json::from_value(answer.clone()).map_err(|_| wrong(&self.issuer, &Refusal::parse(&answer).text))
     }
 
-    /// Waits until the code is confirmed.
+    /// Polls until the user has confirmed the code.
     ///
     /// # Errors
-    /// It was refused, or nobody did in time.
+    /// The login was denied, or the code expired.
     pub async fn confirmed(&self, device: &Device) -> Result<Tokens, Error> {
         let mut pause = Duration::from_secs(device.interval.unwrap_or(INTERVAL_S));
         let asking = async {
@@ -138,14 +143,14 @@ impl Provider {
         in_time.unwrap_or_else(|_| Err(wrong(&self.issuer, "nobody confirmed the code in time")))
     }
 
-    /// New tokens for who has logged in before.
+    /// Exchanges a refresh token for new tokens.
     ///
     /// # Errors
-    /// The provider wants to see them again.
+    /// The provider requires the user to log in again.
     pub async fn renewed(&self, refresh_token: &str) -> Result<Tokens, Error> {
         match self.grant(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await? {
             Ok(tokens) => {
-                // Not every provider gives out a new one.
+                // Not every provider issues a new refresh token.
                 let refresh_token = tokens.refresh_token.or_else(|| Some(refresh_token.to_owned()));
                 Ok(Tokens { refresh_token, ..tokens })
             }
@@ -168,7 +173,7 @@ impl Provider {
         let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded").body(body);
         let failed = |error: reqwest::Error| wrong(&self.issuer, &root_cause(&error));
         let answer = request.send().await.map_err(failed)?;
-        // Its refusals are JSON, too.
+        // Error responses are JSON too.
         answer.json().await.map_err(failed)
     }
 }
@@ -177,7 +182,7 @@ fn wrong(issuer: &str, problem: &str) -> Error {
     Error::Local { context: format!("the identity provider {issuer}"), message: problem.to_owned() }
 }
 
-/// When a signed token ends, in seconds since 1970, as it says itself.
+/// Returns a signed token's `exp` claim, in seconds since 1970. Does not verify the signature.
 #[must_use]
 pub fn end_of(token: &str) -> Option<u64> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;

@@ -1,4 +1,4 @@
-//! A request as data: it can be sent, sent again, or printed.
+//! A request as plain data, which can be sent, retried or printed.
 
 use super::key::{encode_component, encode_fragile_name, encode_key_path, encode_query_value};
 use bytes::Bytes;
@@ -27,7 +27,7 @@ impl Method {
     }
 }
 
-/// Where the paths below `/v1/` begin that are about what is in a namespace.
+/// The first segments of the paths under `/v1/` that are scoped to a namespace.
 const IN_A_NAMESPACE: [&str; 23] = [
     "kv",
     "txn",
@@ -56,13 +56,13 @@ const IN_A_NAMESPACE: [&str; 23] = [
 
 const NAME_ENCODING: &str = "name_encoding";
 
-/// What is sent, and where it came from: a printed line names the source instead of the content.
+/// A request body and its source. A printed command names the source instead of the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Body {
     #[default]
     None,
     Inline(Bytes),
-    /// Read when the request is sent.
+    /// A file, which is read when the request is sent.
     File(PathBuf),
     Stdin,
 }
@@ -70,19 +70,19 @@ pub enum Body {
 #[derive(Debug, Clone)]
 pub struct Request {
     pub method: Method,
-    /// Percent-encoded, from the slash on.
+    /// The percent-encoded path, including the leading slash.
     pub path: String,
-    /// Names are plain, values are encoded.
+    /// The query parameters. Names are plain, and values are encoded.
     query: Vec<(&'static str, Option<String>)>,
     pub headers: Vec<(&'static str, String)>,
     pub body: Body,
-    /// A POST that only asks.
+    /// The request changes nothing. Set this for a POST that only reads.
     pub read_only: bool,
-    /// Blocks on the server at most this long, on top of the timeout.
+    /// How long the server may block, on top of the timeout.
     pub wait: Duration,
-    /// Lasts as long as there is data: no deadline for the whole, only for silence.
+    /// The response is a stream. It has an idle timeout but no overall deadline.
     pub streams: bool,
-    /// A printed line stores the answer here.
+    /// The file that a printed command saves the response to.
     pub save_as: Option<PathBuf>,
     /// The path for members before 0.3.0, which refuse `name_encoding`.
     legacy_path: Option<String>,
@@ -105,7 +105,7 @@ impl Request {
         }
     }
 
-    /// `root` and the key below it, such as `/v1/kv/` and `app/db`.
+    /// Creates a request for a key under `root`, such as `app/db` under `/v1/kv/`.
     #[must_use]
     pub fn on_key(method: Method, root: &str, key: &[u8]) -> Self {
         let (rest, base64url) = encode_key_path(key);
@@ -113,7 +113,7 @@ impl Request {
         if base64url { request.with("key_encoding", "base64url") } else { request }
     }
 
-    /// A request for `ROOT/NAME` followed by `rest`, where the name is that of a claim, user, role or member.
+    /// Creates a request for `ROOT/NAME` followed by `rest`. The name is that of a claim, user, role or member.
     pub(crate) fn on_name(method: Method, root: &str, name: &str, rest: &str) -> Self {
         let path = format!("{root}/{}{rest}", encode_component(name.as_bytes()));
         let Some(encoded) = encode_fragile_name(name) else { return Self::new(method, path) };
@@ -121,7 +121,7 @@ impl Request {
         Self { legacy_path: (!matches!(name, "." | "..")).then_some(path), ..request }
     }
 
-    /// The request to send instead, if `error` shows that the member is too old for this one.
+    /// Returns the request to send instead, if `error` shows that the member is too old for this one.
     pub(super) fn fallback_after(&self, error: &super::Error) -> Option<Self> {
         error.problem()?.more.get("parameter").filter(|parameter| *parameter == NAME_ENCODING)?;
         let mut request = Self { path: self.legacy_path.clone()?, legacy_path: None, ..self.clone() };
@@ -145,7 +145,7 @@ impl Request {
         self.push(name, Some(value))
     }
 
-    /// As `with`, beside values of the same name.
+    /// Like `with`, but keeps earlier values of the same parameter.
     #[must_use]
     pub fn also(mut self, name: &'static str, value: impl AsRef<[u8]>) -> Self {
         self.query.push((name, Some(encode_query_value(value.as_ref()))));
@@ -166,7 +166,7 @@ impl Request {
         }
     }
 
-    /// A bare parameter: true.
+    /// Adds a parameter without a value if `on` is true.
     #[must_use]
     pub fn flag(self, name: &'static str, on: bool) -> Self {
         if on { self.push(name, None) } else { self }
@@ -202,7 +202,7 @@ impl Request {
         self
     }
 
-    /// As one in that namespace, if it is about what is in one.
+    /// Adds `ns` if the path is scoped to a namespace.
     #[must_use]
     pub fn within(self, namespace: &str) -> Self {
         let root = self.path.strip_prefix("/v1/").map(|rest| rest.split('/').next().unwrap_or(rest));
@@ -212,7 +212,7 @@ impl Request {
         }
     }
 
-    /// Path and query.
+    /// Returns the path and query.
     #[must_use]
     pub fn target(&self) -> String {
         let mut target = self.path.clone();

@@ -1,4 +1,4 @@
-//! Sending: one attempt, and the rule by which another endpoint is tried.
+//! Sends requests, and decides when to fail over to another endpoint.
 
 use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
@@ -16,31 +16,31 @@ use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio_util::io::ReaderStream;
 
-/// That are kept for `take_attempts`.
+/// How many attempts are kept for `take_attempts`.
 const ATTEMPTS_MAX: usize = 64;
-/// The server's own answer about a deadline is more exact than ours: it gets this much longer.
+/// Extra time after the deadline, so that the server's more precise timeout error can arrive first.
 const GRACE: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(2);
-/// A stream that is silent for longer is taken for dead.
+/// A stream that is silent for longer than this is considered dead.
 const STREAM_SILENCE_MAX: Duration = Duration::from_secs(60);
-/// A value or transaction read into memory; the server's own limit is lower.
+/// The largest value or transaction that is read into memory. The server's own limit is lower.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone)]
 pub struct Options {
     pub endpoints: Vec<Endpoint>,
-    /// For each endpoint tried.
+    /// The timeout for each endpoint that is tried.
     pub timeout: Duration,
-    /// Also tell the server; otherwise its default holds there.
+    /// Send the timeout to the server too. Otherwise the server uses its default.
     pub send_timeout: bool,
-    /// Said with every request.
+    /// The credentials that are sent with every request.
     pub credentials: Credentials,
-    /// Where requests are done; `None`: in the credentials' own, or the default one.
+    /// The namespace for requests. `None` means the credentials' own namespace, or the default one.
     pub namespace: Option<String>,
 }
 
-/// One endpoint asked once, for `--verbose`.
+/// A record of one attempt on one endpoint, for `--verbose`.
 #[derive(Debug, Clone)]
 pub struct Attempt {
     pub endpoint: String,
@@ -52,7 +52,7 @@ pub struct Attempt {
 pub struct Client {
     http: reqwest::Client,
     options: Options,
-    /// The endpoint that answered last is asked first.
+    /// The index of the endpoint to try first, normally the last one that responded.
     current: AtomicUsize,
     attempts: Mutex<VecDeque<Attempt>>,
 }
@@ -87,13 +87,13 @@ impl Client {
         &self.options.credentials
     }
 
-    /// Asks another endpoint first from now on: this one does not answer.
+    /// Starts later requests at the next endpoint, because the current one is not responding.
     pub fn prefer_next(&self) {
         let next = (self.current.load(Ordering::Relaxed) + 1) % self.options.endpoints.len();
         self.current.store(next, Ordering::Relaxed);
     }
 
-    /// What has been tried since the last call; of very much the newest.
+    /// Returns the attempts since the last call, or the newest of them if there were many.
     #[must_use]
     pub fn take_attempts(&self) -> Vec<Attempt> {
         std::mem::take(&mut *self.attempts.lock()).into()
@@ -116,7 +116,7 @@ impl Client {
         }
     }
 
-    /// The request as it goes out: with the deadline, if one was asked for.
+    /// Returns the request as it will be sent: with its namespace, and with the timeout if `send_timeout` is set.
     #[must_use]
     pub fn prepared(&self, request: &Request) -> Request {
         let tell = self.options.send_timeout && !request.streams && request.path.starts_with("/v1/");
@@ -124,13 +124,13 @@ impl Client {
         if tell { request.with("timeout", duration_text(self.options.timeout)) } else { request }
     }
 
-    /// Sends and reads the whole answer. Any status from 400 on is an error.
+    /// Sends a request and reads the whole response. A status of 400 or more is an error.
     pub async fn send(&self, request: &Request) -> Result<Answer, Error> {
         let stream = self.open(request).await?;
         stream.collect(self.deadline(request)).await
     }
 
-    /// As `send`, to this endpoint only.
+    /// Like `send`, but only to this endpoint.
     pub async fn send_to(&self, endpoint: &Endpoint, request: &Request) -> Result<Answer, Error> {
         let request = self.prepared(request);
         let body = load(&request.body)?.map(reqwest::Body::from);
@@ -138,7 +138,7 @@ impl Client {
         stream.collect(self.deadline(&request)).await
     }
 
-    /// Sends and reads the head of the answer.
+    /// Sends a request, failing over where that is safe, and reads the response headers.
     pub async fn open(&self, request: &Request) -> Result<Stream, Error> {
         let request = self.prepared(request);
         let body = load(&request.body)?;
@@ -160,7 +160,7 @@ impl Client {
                     }
                 }
                 Err(error) if error.may_go_elsewhere(request.read_only) => {
-                    // A member's own words tell more than an unreachable neighbour.
+                    // A member's own error is more informative than another endpoint being unreachable.
                     if !matches!(failure, Some(Error::Refused(_))) {
                         failure = Some(error);
                     }
@@ -188,7 +188,7 @@ impl Client {
         self.attempt(endpoint, &fallback, body.map(Into::into)).await
     }
 
-    /// Sends a body that can be read only once, to the endpoint that answered last.
+    /// Sends a body that can be read only once to the endpoint that responded last.
     pub async fn upload(&self, request: &Request, body: Upload) -> Result<Answer, Error> {
         let endpoint = &self.options.endpoints[self.current.load(Ordering::Relaxed)];
         let stream = self.attempt(endpoint, &self.placed(request), Some(body.0)).await?;
@@ -212,7 +212,7 @@ impl Client {
             Err(error) => (error.to_string(), error.problem().and_then(|problem| problem.request_id.clone())),
         };
         let mut attempts = self.attempts.lock();
-        // Whoever goes on for weeks is asked at the end only.
+        // Keep this bounded, because a client may run for weeks before its attempts are collected.
         if attempts.len() == ATTEMPTS_MAX {
             attempts.pop_front();
         }
@@ -220,7 +220,8 @@ impl Client {
         outcome
     }
 
-    /// Finds out which of two passwords counts. This comes before the real request, whose body may be readable only once.
+    /// Finds out which of two passwords is valid. This runs before the real request, whose body may be readable only
+    /// once.
     pub(crate) async fn choose_password(&self, endpoint: &Endpoint) {
         let Some(fallback) = self.options.credentials.find_undecided_fallback() else { return };
         let answer = self.exchange(endpoint, &self.placed(&Request::new(Method::Get, "/v1/status")), None).await;
@@ -229,13 +230,13 @@ impl Client {
         }
     }
 
-    /// Sends a request to a server that is not Tenure, and returns the status of its whole answer.
+    /// Sends a request to a server that is not Tenure, reads the whole response, and returns its status.
     pub(crate) async fn fetch_status(&self, request: &Request) -> Result<u16, Error> {
         let stream = self.exchange(&self.options.endpoints[0], request, None).await?;
         Ok(stream.collect(self.deadline(request)).await?.status())
     }
 
-    /// Sends a request and reads the head of the answer, whatever its status.
+    /// Sends a request and reads the response headers, whatever the status.
     async fn exchange(
         &self,
         endpoint: &Endpoint,
@@ -281,11 +282,11 @@ impl Client {
         if stream.head.status < 400 {
             return Ok(stream);
         }
-        // The status already tells the outcome; a body that breaks off only costs the explanation.
+        // The status already gives the outcome. A truncated body only loses the explanation.
         let (head, status) = (stream.head.clone(), stream.head.status);
         let body = stream.collect(Some(GRACE)).await.map(|answer| answer.body).unwrap_or_default();
         let mut problem = Problem::decode(status, &body);
-        // A member names itself, except before it has joined a cluster. Then it sends a problem that is retryable.
+        // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
         let is_from_member = head.header("tenure-served-by").is_some() || problem.retryable;
         if matches!(status, 502..=504) && !is_from_member {
             return Err(head.cut_short(request.read_only, format!("a proxy answered with status {status}")));
@@ -305,7 +306,7 @@ pub(crate) fn duration_text(duration: Duration) -> String {
     }
 }
 
-/// A failure without an answer: before anything was sent, or after.
+/// Classifies a failure without a response by whether anything may have been sent.
 fn failed(endpoint: &Endpoint, read_only: bool, error: &reqwest::Error) -> Error {
     let endpoint = endpoint.to_string();
     if error.is_builder() {
@@ -346,7 +347,7 @@ fn read_bounded(name: &str, source: impl Read) -> Result<Bytes, Error> {
     Ok(bytes.into())
 }
 
-/// A body that is sent while it is read.
+/// A body that is streamed as it is read.
 #[derive(Debug)]
 pub struct Upload(reqwest::Body);
 
@@ -368,14 +369,14 @@ impl Head {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Of an answer that ended before its end: what was only read can be asked for again.
+    /// Returns the error for a truncated response. A read can be retried, but a write's outcome is unknown.
     fn cut_short(&self, read_only: bool, message: String) -> Error {
         let endpoint = self.endpoint.clone();
         if read_only { Error::NoAnswer { endpoint, message } } else { Error::Lost { endpoint, message } }
     }
 }
 
-/// An answer whose body is still to be read.
+/// A response whose body has not been read yet.
 #[derive(Debug)]
 pub struct Stream {
     head: Head,
@@ -399,7 +400,7 @@ impl Stream {
         self.response.content_length()
     }
 
-    /// The next piece, `None` at the proper end.
+    /// Returns the next chunk, or `None` at a clean end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         match tokio::time::timeout(STREAM_SILENCE_MAX, self.response.chunk()).await {
             Ok(Ok(chunk)) => Ok(chunk),

@@ -1,45 +1,45 @@
-//! Following a watch for as long as it takes: whole revisions, in order, over any number of connections.
+//! Follows a watch indefinitely across reconnects, and delivers whole revisions in order.
 //!
-//! Invariants: a revision is handed over once and whole, however often the connection breaks; what is
-//! compacted meanwhile is an error or an explicit `Reset`, never a silent gap.
+//! Invariants: each revision is delivered exactly once and whole, however often the connection breaks. If revisions
+//! were compacted in the meantime, the result is an error or an explicit `Reset`, never a silent gap.
 
 use super::{BytesForm, Client, Entry, Error, Kind, Lines, Request};
 use bytes::Bytes;
 use serde::Deserialize;
 use std::time::Duration;
 
-/// A stream says something every five seconds: when it is silent for longer it is given up.
+/// A stream sends something every five seconds. One that is silent for this long is abandoned.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
-/// For the head of an answer.
+/// The timeout for the response headers.
 const OPEN_MAX: Duration = Duration::from_secs(10);
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// A change, or an entry of the state that a watch begins with.
+/// A change, or an entry of the initial listing.
 #[derive(Debug, Clone)]
 pub struct WatchEvent {
-    /// As it was sent, without the end of its line.
+    /// The raw line, without its newline.
     pub line: Bytes,
     pub is_put: bool,
     pub revision: i64,
     pub key: Vec<u8>,
     pub value: Vec<u8>,
-    /// Why it was deleted.
+    /// The reason for a delete.
     pub reason: Option<String>,
     pub previous: Option<Entry>,
     pub initial: bool,
 }
 
-/// What a followed watch says next.
+/// The next item of a followed watch.
 #[derive(Debug, Clone)]
 pub enum Followed {
-    /// All events of one revision, or one entry of the state that is listed.
+    /// All events of one revision, or one entry of the initial listing.
     Events(Vec<WatchEvent>),
-    /// The state at this revision is complete.
+    /// The listing of the state at this revision is complete.
     Synced(i64),
-    /// Everything up to this revision has been said.
+    /// All events up to this revision have been delivered.
     Bookmark(i64),
-    /// What was said before is void: the state follows.
+    /// Everything delivered so far is invalid. A new listing follows.
     Reset(i64),
 }
 
@@ -73,25 +73,25 @@ impl Line {
     }
 }
 
-/// A watch that comes back after every break.
+/// A watch that reconnects after every interruption.
 #[derive(Debug)]
 pub struct Follow<'a> {
     client: &'a Client,
-    /// `GET /v1/watch` without `after`.
+    /// The `GET /v1/watch` request, without `after`.
     request: Request,
-    /// Everything up to here has been handed over.
+    /// The revision up to which everything has been delivered.
     after: Option<i64>,
     lines: Option<Lines>,
-    /// Events of a revision of which more is to come.
+    /// The events of a revision that is still incomplete.
     partial: Vec<WatchEvent>,
     pause: Duration,
-    /// It has worked once: from then on it is tried again for ever.
+    /// The watch has connected once. From then on it retries forever.
     was_open: bool,
     broken: Option<Error>,
 }
 
 impl<'a> Follow<'a> {
-    /// `after`: a point to resume at, if there is one.
+    /// Creates a watch that resumes after the revision `after`, if one is given.
     #[must_use]
     pub fn new(client: &'a Client, request: Request, after: Option<i64>) -> Self {
         Self {
@@ -106,28 +106,27 @@ impl<'a> Follow<'a> {
         }
     }
 
-    /// The request as it is sent next.
+    /// Returns the request for the next connection.
     #[must_use]
     pub fn request(&self) -> Request {
         self.request.clone().maybe("after", self.after)
     }
 
-    /// Where a new watch may resume.
+    /// Returns the revision after which a new watch can resume.
     #[must_use]
     pub fn position(&self) -> Option<i64> {
         self.after
     }
 
-    /// Why the connection was lost, once for each time.
+    /// Takes the error that broke the connection. Each error is returned once.
     pub fn take_broken(&mut self) -> Option<Error> {
         self.broken.take()
     }
 
-    /// What is said next, after as many new connections as it takes. May be dropped and called again:
-    /// nothing is lost.
+    /// Returns the next item, reconnecting as often as necessary. It is cancel-safe.
     ///
     /// # Errors
-    /// If the first connection fails, or the watch is refused in a way that time does not heal.
+    /// The first connection fails, or the watch is refused with an error that a retry cannot fix.
     pub async fn next(&mut self) -> Result<Followed, Error> {
         loop {
             let Some(lines) = &mut self.lines else {
@@ -136,7 +135,7 @@ impl<'a> Follow<'a> {
             };
             let line = match tokio::time::timeout(SILENCE_MAX, lines.next()).await {
                 Ok(Ok(Some(line))) => line,
-                // A member that shuts down ends its streams: others go on.
+                // A member ends its streams when it shuts down, so reconnect.
                 Ok(Ok(None)) => {
                     self.lost();
                     continue;
@@ -167,8 +166,8 @@ impl<'a> Follow<'a> {
         match tokio::time::timeout(OPEN_MAX, self.client.open(&request)).await {
             Ok(Ok(stream)) => {
                 let start = stream.header("tenure-revision").and_then(|revision| revision.parse().ok());
-                // Without a state to begin with, the watch begins where the first stream did, even if
-                // that breaks before it has said anything.
+                // Without an initial listing, resume from where the first stream started, even if that stream breaks
+                // before it sends anything.
                 if !self.request.has("initial") {
                     self.after = self.after.or(start);
                 }
@@ -225,12 +224,12 @@ impl<'a> Follow<'a> {
                 Some(Followed::Bookmark(revision))
             }
             "reset" => {
-                // Until the state is complete there is nothing to resume at.
+                // There is no revision to resume from until the listing is complete.
                 self.after = None;
                 self.request = self.request.clone().flag("initial", true);
                 Some(Followed::Reset(revision))
             }
-            // What a later version says besides.
+            // Ignore line types from later versions.
             _ => None,
         })
     }

@@ -1,4 +1,5 @@
-//! Calls as the audit log tells them: one line each, when the answer begins. Of a stream of watches, each watch has one.
+//! Audit logging for gRPC calls. Each call gets one line, when its response starts. On a watch stream, each watch gets
+//! its own line.
 
 use super::methods::MethodDef;
 use crate::api::credentials::client;
@@ -31,7 +32,7 @@ pub(super) fn begin(service: &Service, method: &MethodDef, request: &mut Request
     Some(trail)
 }
 
-/// A call that failed says so in the head of its answer.
+/// Ends the trail with the `grpc-status` of the response headers, which is where a failed call reports it.
 pub(super) fn ended(trail: &Trail, headers: &HeaderMap) {
     let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok());
     ended_with(trail, code.map_or(Code::Ok, Code::from));

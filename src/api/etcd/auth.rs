@@ -1,7 +1,7 @@
-//! etcd's `Auth`: users, roles, their permissions, and tokens.
+//! etcd's `Auth` service: users, roles, their permissions, and tokens.
 //!
-//! Invariant: what is checked here is only whether a request makes sense; who may do what is decided
-//! below. A password goes from the request into `service` and nowhere else.
+//! Invariant: this module checks only that a request is well formed. `service` decides who may do what. A password goes
+//! from the request to `service` and nowhere else.
 
 use super::Door;
 use super::convert::{header, range_of};
@@ -16,7 +16,8 @@ use authpb::permission::Type;
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
 
-/// A call that is one method of the service's, and answers with no more than a header.
+/// Implements `Auth`. Each row is an RPC that calls one service method and returns only a header. `others` holds the
+/// remaining RPCs.
 macro_rules! changes {
     (others { $($other:tt)* }
      $($method:ident $request:ident $response:ident |$service:ident, $context:ident, $asked:ident| $call:expr;)+) => {
@@ -88,7 +89,7 @@ changes! {
             let context = self.context(&request)?;
             let role = request.into_inner().role;
             let answer = self.service().rbac().list_permissions(&context, &role).await.map_err(|failure| self.failed(&failure))?;
-            // As etcd shows root: everything from the empty key on.
+            // etcd shows the root role as access to everything from the empty key on.
             let everything = || vec![Permission { range: KeyRange::all(), access: Access::ReadWrite }];
             let permissions = answer.body.unwrap_or_else(everything);
             let perm = permissions.into_iter().map(permission).collect();

@@ -1,5 +1,5 @@
-//! etcd's `Cluster`. Members that are added come in as learners, as everywhere here; one that is asked for as a voter
-//! votes by itself once it has caught up.
+//! etcd's `Cluster` service. New members always join as learners. One that is requested as a voter is promoted
+//! automatically once it has caught up.
 
 use super::Door;
 use super::convert::header;
@@ -12,10 +12,11 @@ use crate::service::{Context, Header, KnownMember, MemberPatch, MemberRole, NewM
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 
-/// etcd makes one change after the other; here only one is made at a time, and the next is tried so often.
+/// How many times a membership change is tried while another is in progress. etcd queues changes, but the service
+/// refuses concurrent ones.
 const TRIES: usize = 100;
 const TURN: Duration = Duration::from_millis(50);
-/// How far a learner may be behind when it is promoted, as REST has it by default.
+/// How many entries a learner may lag when it is promoted. This is also REST's default.
 const LAG_MAX: u64 = 1_000;
 
 #[tonic::async_trait]
@@ -30,7 +31,7 @@ impl Cluster for Door {
         if self.service().membership().list().iter().any(|member| member.peer_url == peer_url) {
             return Err(known(PEER_URL_EXISTS));
         }
-        // etcd names a member when it starts; here it is known by its address until then.
+        // etcd learns a member's name when the member starts. Until then, name it after its address.
         let name = peer_url.split_once("://").map_or(peer_url.as_str(), |(_, address)| address).replace(':', "-");
         let id = self.state.entropy.positive_id().unsigned_abs() >> 10 | 1;
         let new = NewMember { id, name, peer_url, client_url: String::new(), to_vote: !is_learner };
@@ -116,12 +117,12 @@ async fn in_turn<T, F: Future<Output = Result<T, Failure>>>(change: impl Fn() ->
     change().await
 }
 
-/// Members are found by their id in hexadecimal.
+/// Formats a member id in hexadecimal, which is how the service looks members up.
 fn named(id: u64) -> String {
     format!("{id:x}")
 }
 
-/// Each member has one peer URL.
+/// Checks that there is exactly one valid peer URL, and returns it.
 fn one_url(urls: Vec<String>) -> Result<String, Status> {
     let [url] = <[String; 1]>::try_from(urls).map_err(|_| known(MEMBER_BAD_URLS))?;
     let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
@@ -131,7 +132,8 @@ fn one_url(urls: Vec<String>) -> Result<String, Status> {
 
 fn member(known: KnownMember) -> pb::Member {
     let urls = |url: String| if url.is_empty() { Vec::new() } else { vec![url] };
-    // One that has not started yet has no client URL, by which etcd's clients tell; its name is ours.
+    // A member that has not started has no client URL. Report it as etcd's clients expect, without the name that we
+    // gave it.
     let name = if known.client_url.is_empty() { String::new() } else { known.name };
     pb::Member {
         id: known.id,
@@ -151,7 +153,8 @@ impl Door {
         self.service().confirm(context).await.map_err(|failure| self.failed(&failure))
     }
 
-    /// Clients go on by the addresses that this tells: those of a namespace stay in it.
+    /// Lists the members. Clients connect to the returned addresses, so a namespace's clients get only the namespace's
+    /// URL.
     fn all(&self) -> Vec<pb::Member> {
         let members = self.service().membership().list().into_iter().map(member);
         if self.service().namespace().is_none() {

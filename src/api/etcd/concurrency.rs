@@ -1,8 +1,8 @@
-//! etcd's `Lock` and `Election` services: queues of keys `<name>/<lease in hex>`, as its concurrency
-//! package makes them on any name. REST's locks are those below `_tenure/locks/`.
+//! etcd's `Lock` and `Election` services. They queue keys named `<name>/<lease in hex>` under any name, as etcd's
+//! concurrency package does. REST's locks are those under `_tenure/locks/`.
 //!
-//! In etcd these services are clients of the store themselves, so what fails below them comes out as
-//! `Unknown` with the text of the failure; and so it does here.
+//! In etcd these services are clients of the store, so a store error comes out as `Unknown` with the error's text. This
+//! module does the same.
 
 use super::convert::{header, key_value};
 use super::pb::etcdserverpb as pb;
@@ -22,7 +22,7 @@ const NO_LEADER: &str = "election: no leader";
 const NOT_LEADER: &str = "election: not leader";
 const LEADER_FIELD: &str = "\"leader\" field must be provided";
 const OVER: &str = "context deadline exceeded";
-/// A session that is made for a call without a lease.
+/// The TTL of the lease that is created for a call without one.
 const SESSION_TTL_MS: u64 = 60_000;
 
 fn unknown(text: impl Into<String>) -> Status {
@@ -141,7 +141,7 @@ impl Door {
         unknown(self.failed(failure).message())
     }
 
-    /// Queues, and answers when it is its turn; a call that goes away leaves the queue.
+    /// Joins the queue and waits to reach its front. A cancelled call leaves the queue.
     async fn enter(
         &self,
         context: &Context,

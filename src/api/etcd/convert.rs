@@ -1,7 +1,7 @@
-//! The one set of conversions between etcd's messages and the model, for gRPC and the gateway alike.
+//! Conversions between etcd's messages and the model, shared by gRPC and the gateway.
 //!
-//! Invariant: enumerations, ranges and options are checked here, whatever a client sends; nothing is
-//! decided that depends on the state of the store.
+//! Invariant: enums, ranges and options are validated here, whatever a client sends. Nothing here depends on the state
+//! of the store.
 
 use super::errors::{
     EMPTY_KEY, INVALID_COMPARE, INVALID_SORT, KEY_NOT_FOUND, LEASE_PROVIDED, TOO_MANY_OPS, VALUE_PROVIDED, known,
@@ -17,7 +17,7 @@ use crate::service::Header;
 use bytes::Bytes;
 use tonic::Status;
 
-/// How clients write "to the end of all keys".
+/// The `range_end` that means "to the end of the keyspace".
 const TO_THE_END: &[u8] = b"\0";
 
 pub(super) fn header(header: &Header) -> pb::ResponseHeader {
@@ -29,7 +29,7 @@ pub(super) fn header(header: &Header) -> pb::ResponseHeader {
     }
 }
 
-/// In an operation of a transaction only the revision is told.
+/// Returns the header of an operation inside a transaction, which carries only the revision.
 fn inner_header(revision: Revision) -> Option<pb::ResponseHeader> {
     Some(pb::ResponseHeader { revision, ..pb::ResponseHeader::default() })
 }
@@ -46,7 +46,7 @@ fn keyed(key: &Bytes) -> Result<(), Status> {
     if key.is_empty() { Err(known(EMPTY_KEY)) } else { Ok(()) }
 }
 
-/// For counts and sizes, which never come near the limit.
+/// Converts a count or size to `i64`. Real values never come near the limit.
 pub(super) fn int(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
@@ -110,7 +110,7 @@ pub(super) fn delete(request: pb::DeleteRangeRequest) -> Result<Op, Status> {
     Ok(Op::Delete { range: range_of(request.key, request.range_end), prev_kv: request.prev_kv })
 }
 
-/// A transaction, whose nested ones may use what it leaves of the limit.
+/// Converts a transaction that may have `left` operations. Nested transactions get what it leaves of that limit.
 pub(super) fn txn(request: pb::TxnRequest, left: usize) -> Result<Txn, Status> {
     let most = request.compare.len().max(request.success.len()).max(request.failure.len());
     if most > left {
@@ -134,7 +134,7 @@ fn op(op: pb::RequestOp, left: usize) -> Result<Op, Status> {
         Some(Request::RequestPut(request)) => put(request),
         Some(Request::RequestDeleteRange(request)) => delete(request),
         Some(Request::RequestTxn(request)) => Ok(Op::Txn(Box::new(txn(request, left)?))),
-        // Said so by etcd, too.
+        // etcd returns the same error for an empty operation.
         None => Err(known(KEY_NOT_FOUND)),
     }
 }
@@ -148,7 +148,7 @@ fn compare(compare: pb::Compare) -> Result<model::Compare, Status> {
         CompareResult::Less => CompareOp::Less,
         CompareResult::NotEqual => CompareOp::NotEqual,
     };
-    // What does not fit the target counts as not given.
+    // An operand that does not match the target counts as absent.
     let given = compare.target_union;
     let target = match (Target::try_from(compare.target).map_err(invalid)?, given) {
         (Target::Version, Some(Union::Version(version))) => CompareTarget::Version(version),
@@ -176,7 +176,7 @@ pub(super) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     }
 }
 
-/// The same of one that others hold too.
+/// Like `key_value`, but for a borrowed entry.
 pub(super) fn key_value_of(kv: &KeyValue) -> mvccpb::KeyValue {
     mvccpb::KeyValue {
         key: kv.key.clone(),
@@ -205,13 +205,13 @@ pub(super) fn delete_reply(
     pb::DeleteRangeResponse { header, deleted: int(deleted), prev_kvs: prev.into_iter().map(key_value).collect() }
 }
 
-/// An answer to a transaction. Its operations tell the revision as it was after each.
+/// Converts a transaction's reply. Each operation's header has the revision as it was after that operation.
 pub(super) fn txn_reply(header: pb::ResponseHeader, reply: TxnReply) -> Result<pb::TxnResponse, Status> {
     let mut walk = Walk { made: reply.revision, wrote: false, writes: writes(&reply) };
     walk.txn(Some(header), reply)
 }
 
-/// Whether any of its operations has changed something.
+/// Returns true if any operation of the transaction changed something.
 pub(super) fn writes(reply: &TxnReply) -> bool {
     reply.results.iter().any(|result| match result {
         OpReply::Delete { deleted, .. } => *deleted > 0,
@@ -225,12 +225,12 @@ pub(super) fn writes(reply: &TxnReply) -> bool {
     })
 }
 
-/// Through the operations in their order, to tell what each saw.
+/// Walks a transaction's results in order, tracking the revision that each operation saw.
 struct Walk {
     /// The revision after the transaction.
     made: Revision,
     wrote: bool,
-    /// Whether the transaction has one of its own at all.
+    /// Whether the transaction wrote anything, and so created a revision.
     writes: bool,
 }
 
@@ -267,7 +267,7 @@ impl Walk {
     }
 }
 
-/// The range of a watch; `None` if it can hold no key. An empty key stands for the smallest one.
+/// Returns a watch's range, or `None` if the range is empty. An empty key means the smallest key.
 pub(super) fn watched(key: Bytes, range_end: Bytes) -> Option<KeyRange> {
     let key = if key.is_empty() { Bytes::from_static(b"\0") } else { key };
     Some(range_of(key, range_end)).filter(|range| !range.is_empty())

@@ -1,10 +1,10 @@
-//! The one table from failures to what etcd's clients see: its codes and its exact texts, by which they
-//! tell errors apart. Every match is exhaustive: a new rejection does not compile without its row.
+//! The single mapping from failures to etcd's gRPC codes and messages. The messages must be exact, because clients
+//! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
 use tonic::{Code, Status};
 
-/// A code and a text that clients know.
+/// A code and a message that etcd clients recognize.
 pub(super) type Known = (Code, &'static str);
 
 pub(super) const EMPTY_KEY: Known = (Code::InvalidArgument, "etcdserver: key is not provided");
@@ -72,7 +72,7 @@ pub(super) fn status(failure: &Failure) -> Status {
     match failure {
         Failure::Rejected(rejection) => rejected(rejection),
         Failure::Unavailable { why, outcome } => known(unavailable(*why, *outcome)),
-        // What is wrong inside is for the log.
+        // Internal details belong in the log, not in the response.
         Failure::Fault(problem) => {
             tracing::error!(%problem, "a request failed inside");
             Status::internal("etcdserver: this member has failed")
@@ -82,7 +82,7 @@ pub(super) fn status(failure: &Failure) -> Status {
 
 fn unavailable(why: Why, outcome: Outcome) -> Known {
     match (why, outcome) {
-        // It may have happened: the one text on which no client repeats a write.
+        // The write may have been applied. This is the only message after which no client retries a write.
         (_, Outcome::Unknown) => TIMEOUT,
         (Why::NoLeader, _) => NO_LEADER,
         (Why::Timeout, _) => TIMEOUT,
@@ -121,7 +121,7 @@ fn rejected(rejection: &Rejection) -> Status {
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
         Rejection::Invalid { .. } => return Status::invalid_argument(format!("etcdserver: {rejection}")),
-        // No request of etcd's can be refused so; what is said is true all the same.
+        // No etcd request can cause these. Report them accurately anyway.
         Rejection::NotACounter { .. }
         | Rejection::Overflow { .. }
         | Rejection::OutOfRange { .. }

@@ -1,8 +1,8 @@
-//! etcd's JSON gateway: each path is one method of the gRPC services, called in process with the same
-//! bytes that a gRPC client would send.
+//! etcd's JSON gateway. Each path maps to a gRPC method, which is called in process with the same bytes that a gRPC
+//! client would send.
 //!
-//! Invariants: no semantics, no conversion and no text of an error is here, only framing; a request's body
-//! is bounded in bytes and time, and a stream's is read as it comes.
+//! Invariants: this module only does framing. Semantics, conversions and etcd's error messages belong to the gRPC
+//! services. A request body is limited in size and time, and a streaming body is read as it arrives.
 
 use super::audited::ByGateway;
 use super::given::{Given, to_message};
@@ -33,7 +33,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tonic::{Code, Status};
 
-/// Below `/v3` and `/v3beta`.
+/// The paths under `/v3` and `/v3beta`, with their gRPC methods.
 const PATHS: &[(&str, &str)] = &[
     ("/kv/range", "etcdserverpb.KV.Range"),
     ("/kv/put", "etcdserverpb.KV.Put"),
@@ -88,9 +88,9 @@ const PATHS: &[(&str, &str)] = &[
     ("/election/resign", "v3electionpb.Election.Resign"),
 ];
 
-/// JSON may be this much longer than the message that it stands for: base64, names, blanks.
+/// A JSON body may be this many times the request limit, to allow for base64, field names and whitespace.
 const JSON_FACTOR: usize = 2;
-/// What clients send on as metadata.
+/// Headers with this prefix are forwarded as gRPC metadata.
 const METADATA_PREFIX: &str = "grpc-metadata-";
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
@@ -134,7 +134,7 @@ impl Gateway {
                 Err(status) => Err(status),
             };
             match read {
-                // What is done with the message is counted where it is done.
+                // This share covers only the frame. The gRPC handler charges for processing the message.
                 Ok((admission, frame)) => Body::from(admission.hold(frame)),
                 Err(status) => return refused(&status),
             }
@@ -158,7 +158,7 @@ impl Gateway {
     }
 }
 
-/// The call that a gRPC client would make.
+/// Builds the request that a gRPC client would send.
 fn call_of(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Request, http::Error> {
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
     let mut call = http::Request::post(path).version(Version::HTTP_2).body(body)?;
@@ -190,10 +190,10 @@ fn call_of(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Reque
     Ok(call)
 }
 
-/// Why the messages of a request ended, if one was none: the service is only told that they did.
+/// The error that ended a request stream, such as an invalid message. The service only sees that the stream ended.
 type Fault = Arc<OnceLock<Status>>;
 
-/// A request's body, at no less than the minimal rate and no longer than the limit.
+/// Reads a request body, enforcing the minimum transfer rate and the size limit.
 struct Reader {
     body: Body,
     most: usize,
@@ -210,7 +210,7 @@ impl Reader {
         Self { body, most, received: 0, clock, since }
     }
 
-    /// The next bytes; `None` at the end.
+    /// Returns the next chunk, or `None` at the end. `patient` turns off the rate check.
     async fn next(&mut self, patient: bool) -> Result<Option<Bytes>, Status> {
         loop {
             let frame = if patient {
@@ -234,7 +234,7 @@ impl Reader {
         }
     }
 
-    /// The one message of a call, framed. What follows it is not looked at.
+    /// Reads a call's single message and frames it for gRPC. Ignores anything after the first JSON value.
     async fn whole(mut self, descriptor: &MessageDescriptor) -> Result<Bytes, Status> {
         let mut all = BytesMut::new();
         while let Some(bytes) = self.next(false).await? {
@@ -244,7 +244,7 @@ impl Reader {
             all.extend_from_slice(&bytes);
         }
         match serde_json::Deserializer::from_slice(&all).into_iter::<Given>().next() {
-            // As etcd has it, nothing is a message without fields.
+            // As in etcd, an empty body is a message with no fields.
             None => frame_of(descriptor, json!({})),
             Some(Err(error)) => Err(Status::invalid_argument(error.to_string())),
             Some(Ok(Given(value))) => frame_of(descriptor, value),
@@ -262,7 +262,7 @@ fn frame_of(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, Statu
     Ok(frame.freeze())
 }
 
-/// The messages of a stream, each as soon as it is there.
+/// Converts a streaming body to gRPC frames, each as soon as its message is complete.
 fn messages(
     reader: Reader,
     descriptor: MessageDescriptor,
@@ -273,7 +273,7 @@ fn messages(
         let (mut reader, mut buffer, descriptor, fault) = state?;
         let broken = |status: Status| {
             let error = io::Error::new(io::ErrorKind::InvalidData, status.message().to_owned());
-            // Nothing is read after the first fault.
+            // Nothing is read after the first error, so this is set only once.
             drop(fault.set(status));
             Some((Err(error), None))
         };
@@ -290,7 +290,7 @@ fn messages(
                     };
                 }
                 Some(Err(error)) if !error.is_eof() => return broken(Status::invalid_argument(error.to_string())),
-                // Not all of it is there yet.
+                // The message is incomplete, so read more.
                 Some(Err(_)) | None => match reader.next(true).await {
                     Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.most => buffer.extend_from_slice(&bytes),
                     Ok(Some(_)) => return broken(super::known(super::errors::TOO_LARGE)),
@@ -302,11 +302,11 @@ fn messages(
     })
 }
 
-/// Cuts an answer's body into its messages; what it ended with comes last.
+/// Splits a gRPC response body into messages, followed by its final status.
 struct Frames {
     body: Body,
     buffer: Chunks,
-    /// Of the message that comes next, once its head is there.
+    /// The length of the next message, once its frame header has arrived.
     length: Option<usize>,
     ended: Option<Status>,
 }
@@ -314,7 +314,7 @@ struct Frames {
 impl Frames {
     fn new(answer: Response) -> Self {
         let (parts, body) = answer.into_parts();
-        // A call that failed at once says so in its head.
+        // A call that failed immediately has its status in the headers.
         let ended = Status::from_header_map(&parts.headers);
         Self { body, buffer: Chunks::default(), length: None, ended }
     }
@@ -329,7 +329,7 @@ impl Frames {
                 return Ok(Some(self.buffer.split_to(length)));
             }
             if self.buffer.remaining() >= PIECE_BYTES {
-                // A long answer is made while it is taken here, and others wait for this worker.
+                // A large response is produced as it is read here, so let other tasks use this worker.
                 tokio::task::yield_now().await;
             }
             match self.body.frame().await {
@@ -351,7 +351,7 @@ impl Frames {
     }
 }
 
-/// A long answer is written as the client takes it.
+/// Converts a unary response to JSON. A large one is converted in pieces as the client reads it.
 async fn unary(answer: Response, method: &MethodDescriptor, service: Service) -> Response {
     let mut frames = Frames::new(answer);
     let message = match frames.next().await {
@@ -382,12 +382,13 @@ async fn unary(answer: Response, method: &MethodDescriptor, service: Service) ->
     }
 }
 
-/// One line for each message. The head waits for the first of them, since that may be a failure.
+/// Converts a streaming response to one JSON line per message. The headers wait for the first message, because it may
+/// be an error.
 async fn streamed(answer: Response, method: &MethodDescriptor, service: Service, fault: Fault) -> Response {
     let mut frames = Frames::new(answer);
     let waits = method.is_client_streaming();
     let first = match waits {
-        // What comes first depends on what the client says next.
+        // Do not wait, because the first message depends on what the client sends next.
         true => None,
         false => match frames.next().await {
             Err(status) => return stream_refused(&status),
@@ -405,7 +406,7 @@ async fn streamed(answer: Response, method: &MethodDescriptor, service: Service,
             };
             match message.and_then(|message| message.map(|message| line(&output, message)).transpose()) {
                 Ok(None) => fault.get().map(|status| (Ok(stream_error(status)), None)),
-                // What watches have still to say has bounds of its own.
+                // Not charged to the budget, because a watch's pending responses have their own limits.
                 Ok(Some(line)) if waits => Some((Ok::<_, io::Error>(line), Some((frames, None)))),
                 Ok(Some(line)) => Some((Ok(service.admission().charge(line.len()).hold(line)), Some((frames, None)))),
                 Err(status) => Some((Ok(stream_error(fault.get().unwrap_or(&status))), None)),
@@ -456,7 +457,7 @@ fn stream_refused(status: &Status) -> Response {
     answered(http_status(status.code()), Body::from(stream_error(status)))
 }
 
-/// As every gateway for gRPC has it.
+/// Maps a gRPC code to an HTTP status, as other gRPC gateways do.
 fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,

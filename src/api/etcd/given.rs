@@ -1,5 +1,5 @@
-//! Requests in protobuf's JSON, as etcd's gateway takes them: either alphabet of base64, padded or not, fields by either
-//! of their names, unknown members ignored. What two readers would understand differently is refused.
+//! Parses requests in protobuf's JSON mapping as etcd's gateway does. It accepts both base64 alphabets, padded or not,
+//! and both names of a field, and it ignores unknown fields. Input that two parsers could read differently is refused.
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,7 +9,7 @@ use serde_json::{Map, Number, Value};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Any JSON, of whose members none is given twice.
+/// A JSON value that has no duplicate fields.
 #[derive(Debug)]
 pub(super) struct Given(pub(super) Value);
 
@@ -76,7 +76,7 @@ impl<'de> Visitor<'de> for Reading {
     }
 }
 
-/// The bytes of a message that is written as JSON.
+/// Encodes a JSON value as a protobuf message.
 pub(super) fn to_message(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, String> {
     if !value.is_object() {
         return Err("expected a JSON object".to_owned());
@@ -88,7 +88,7 @@ pub(super) fn to_message(descriptor: &MessageDescriptor, value: Value) -> Result
     Ok(message.encode_to_vec().into())
 }
 
-/// A field has two names, and of some fields a message has only one.
+/// Refuses a field that is given under both of its names, and two fields of the same `oneof`.
 fn each_once(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String> {
     let Value::Object(members) = value else { return Ok(()) };
     let mut given = BTreeSet::new();

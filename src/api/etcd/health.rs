@@ -1,4 +1,4 @@
-//! gRPC's health service: a member is serving while it knows a leader and is not ending.
+//! The gRPC health service. A member is serving while it knows a leader and is not shutting down.
 
 use super::pb::grpc::health::v1 as health;
 use super::pb::grpc::health::v1::health_check_response::ServingStatus;
@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 
-/// What can be asked for by name, besides the server as a whole.
+/// The service names that can be checked. The empty name means the whole server.
 const SERVICES: &[&str] = &[
     "",
     "etcdserverpb.KV",

@@ -1,5 +1,5 @@
-//! Answers in protobuf's JSON, by the descriptors of the messages: 64-bit integers as text, bytes in base64, fields by
-//! their names in the `.proto` and left out where they have their default.
+//! Writes responses in protobuf's JSON mapping, using the message descriptors. 64-bit integers are strings and bytes
+//! are base64. Fields have their `.proto` names, and default values are omitted.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -9,7 +9,7 @@ use prost_reflect::{Kind, MessageDescriptor};
 use std::collections::VecDeque;
 use std::mem;
 
-/// The bytes of a message as they came, in order.
+/// A message's bytes, in the chunks in which they arrived.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     chunks: VecDeque<Bytes>,
@@ -24,7 +24,7 @@ impl Chunks {
         }
     }
 
-    /// The first so many of them, without a copy.
+    /// Splits off the first `length` bytes without copying.
     pub(super) fn split_to(&mut self, mut length: usize) -> Self {
         let mut first = Self::default();
         while length > 0 {
@@ -77,20 +77,20 @@ impl Buf for Chunks {
     }
 }
 
-/// A message as JSON, written a part at a time: a range may hold more than there should be of its text at once.
+/// Converts a message to JSON incrementally, because a range can be too large to hold as text all at once.
 #[derive(Debug)]
 pub(super) struct Transcript {
     message: Chunks,
     is_begun: bool,
-    /// From the outermost one to where the text is.
+    /// The stack of unfinished messages, outermost first.
     open: Vec<Open>,
 }
 
-/// A message that has been begun.
+/// A message whose closing brace has not been written yet.
 #[derive(Debug)]
 struct Open {
     descriptor: MessageDescriptor,
-    /// How many bytes are left of all behind its end.
+    /// How many input bytes remain after this message ends.
     behind: usize,
     is_empty: bool,
     /// The repeated field whose items are being written.
@@ -103,7 +103,7 @@ impl Transcript {
         Self { message, is_begun: false, open: vec![outermost] }
     }
 
-    /// Goes on until the text is at least so long, or ends; false if it has ended.
+    /// Writes until `json` has `at_least` bytes or the message ends. Returns false if it has ended.
     pub(super) fn write(&mut self, json: &mut Vec<u8>, at_least: usize) -> Result<bool, String> {
         if !mem::replace(&mut self.is_begun, true) {
             json.push(b'{');
@@ -116,7 +116,7 @@ impl Transcript {
         Ok(!self.open.is_empty())
     }
 
-    /// One field, or the end of a message.
+    /// Writes one field, or the end of a message.
     fn step(&mut self, json: &mut Vec<u8>) -> Result<bool, String> {
         let Some(open) = self.open.last_mut() else { return Ok(false) };
         if self.message.remaining() <= open.behind {
@@ -173,7 +173,7 @@ impl Transcript {
         }
         let text = match kind {
             Kind::Bool => (number != 0).to_string(),
-            // As text, since most readers of JSON would round them.
+            // Write 64-bit integers as strings, because most JSON parsers would round them.
             Kind::Int64 => format!("\"{}\"", number.cast_signed()),
             Kind::Uint64 => format!("\"{number}\""),
             Kind::Uint32 => number.to_string(),
@@ -199,7 +199,7 @@ fn base64(bytes: &[u8], json: &mut Vec<u8>) -> Result<(), String> {
     Ok(())
 }
 
-/// All of a message that cannot be long.
+/// Converts a whole message at once. Use it only for messages of limited size.
 pub(super) fn to_json(descriptor: &MessageDescriptor, message: Chunks, json: &mut Vec<u8>) -> Result<(), String> {
     Transcript::of(descriptor, message).write(json, usize::MAX).map(|_| ())
 }
@@ -215,7 +215,7 @@ mod tests {
         DescriptorPool::decode(pb::DESCRIPTORS).unwrap().get_message_by_name(name).unwrap()
     }
 
-    /// An answer with every form of field, as bytes.
+    /// Returns an encoded response that has every kind of field.
     fn answer() -> Bytes {
         use etcd::response_op::Response;
         use pb::etcdserverpb as etcd;

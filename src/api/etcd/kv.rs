@@ -15,9 +15,9 @@ use prost::Message;
 use std::mem;
 use tonic::{Request, Response, Status};
 
-/// A stream's first chunk holds so many keys, and each further one four times as many, up to a page.
+/// The number of keys in a stream's first chunk. Each later chunk has four times as many, up to a page.
 const CHUNK_KEYS_FIRST: u64 = 10;
-/// What is read of a range before others have a turn, in keys and in bytes.
+/// How many keys and bytes of a range are read before yielding to other tasks.
 const PAGE_KEYS: u64 = 1000;
 const PAGE_BYTES: u64 = 3 << 19;
 
@@ -48,7 +48,7 @@ impl Kv for Door {
         if order != Order::None && (order, target) != (Order::Ascend, Target::Key) {
             return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
         }
-        // Without an order the target says nothing.
+        // The sort target has no effect without an order.
         (request.sort_order, request.sort_target) = (0, 0);
         let filters = [request.min_mod_revision, request.max_mod_revision];
         if filters.into_iter().chain([request.min_create_revision, request.max_create_revision]).any(|at| at != 0) {
@@ -102,7 +102,7 @@ impl Kv for Door {
         request: Request<pb::CompactionRequest>,
     ) -> Result<Response<pb::CompactionResponse>, Status> {
         let context = self.context(&request)?;
-        // Nothing is read below the revision from here on; space is given back in the background either way.
+        // Older revisions become unreadable at once. Space is always reclaimed in the background.
         let target = CompactTarget::Revision(request.into_inner().revision);
         let answer = self.service().past().compact(&context, target).await.map_err(|failure| self.failed(&failure))?;
         Ok(Response::new(pb::CompactionResponse { header: Some(header(&answer.header)) }))
@@ -127,13 +127,13 @@ fn odd() -> Status {
 }
 
 impl Door {
-    /// The size of a request that may be written.
+    /// Returns the size of a write request, or an error if it exceeds the limit.
     fn within_limit(&self, request: &impl Message) -> Result<usize, Status> {
         let bytes = request.encoded_len();
         if bytes > self.state.options.request_bytes_max { Err(known(TOO_LARGE)) } else { Ok(bytes) }
     }
 
-    /// What only tells may be refused where there is no room for it.
+    /// Builds the response to a read, which is refused if the byte budget is exhausted.
     fn answer<T: Default>(&self, reply: Pieces) -> Result<Response<T>, Status> {
         let admission = self.admit(reply.bytes())?;
         Ok(reply.answer(admission))
@@ -149,7 +149,8 @@ impl Door {
         self.answer(Pieces::of(convert::range_reply(Some(header(&answer.header)), answer.body))?)
     }
 
-    /// The same, read at one revision with others' turns in between, and admitted while it grows.
+    /// Like `range_at_once`, but reads page by page at one revision and yields in between. Reserves budget as the
+    /// response grows.
     async fn range_by_pages(
         &self,
         context: Context,
@@ -167,7 +168,7 @@ impl Door {
             tokio::task::yield_now().await;
             reply = match rest.next(self).await {
                 Ok(page) => page.unwrap_or_default(),
-                // What was the newest revision may have been compacted meanwhile.
+                // The first page's revision may have been compacted since, so read the newest state in one go.
                 Err(_) if op.revision == 0 => {
                     drop((admission, kvs));
                     return self.range_at_once(&rest.context, read, op).await;
@@ -194,14 +195,14 @@ fn is_by_key(op: &RangeOp) -> bool {
     op.sort == RangeSort::Key && op.order == SortOrder::Ascending
 }
 
-/// What of a range has not been read yet, by key.
+/// The unread part of a range that is read in key order.
 struct Rest {
     context: Context,
     read: ReadOptions,
     op: RangeOp,
-    /// From the first page: the header and count that the last one tells, and the keys still to come.
+    /// The first page's header and count, which the last page reports, and how many more keys the limit allows.
     told: Option<(pb::ResponseHeader, u64, u64)>,
-    /// Keys of the next page.
+    /// The number of keys to read in the next page.
     keys: u64,
     ended: bool,
 }
@@ -211,7 +212,7 @@ impl Rest {
         Self { context, read, op, told: None, keys, ended: false }
     }
 
-    /// The next page, of which only the last tells the header, the count, and whether there would be more.
+    /// Reads the next page. Only the last page has the header, the count and `more`.
     async fn next(&mut self, door: &Door) -> Result<Option<pb::RangeResponse>, Status> {
         if self.ended {
             return Ok(None);
@@ -244,7 +245,7 @@ impl Rest {
         }
     }
 
-    /// From behind this key, at the revision of the first page.
+    /// Moves the start past `last_key`, and pins the read to the first page's revision.
     fn go_on(&mut self, last_key: &Bytes, newest: Revision) {
         let mut start = last_key.to_vec();
         start.push(0);

@@ -1,4 +1,4 @@
-//! etcd's `Lease`. Times are whole seconds here and milliseconds below.
+//! etcd's `Lease` service. TTLs are whole seconds here and milliseconds in `service`.
 
 use super::convert::header;
 use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, known};
@@ -10,10 +10,10 @@ use crate::service::{Context, LeaseGrant, LeaseList, ReadOptions};
 use futures_util::{StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
-/// etcd's minimum with its default election timeout, and its maximum.
+/// etcd's minimum TTL (with its default election timeout) and maximum TTL.
 const TTL_MIN_S: i64 = 2;
 const TTL_MAX_S: i64 = 9_000_000_000;
-/// Renewals of one stream that run at the same time; further ones wait.
+/// How many renewals of one stream run concurrently. Further ones wait.
 const KEEP_ALIVES_AT_ONCE: usize = 16;
 const PAGE: usize = 10_000;
 
@@ -70,7 +70,7 @@ impl Lease for Door {
         let context = self.context(&request)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         if keys {
-            // Some of them would look like all of them.
+            // Require access to all of the keys, because a partial list would look complete.
             let allowed = self.service().auth().require(&context, &Need::LeaseKeys(id));
             allowed.map_err(|failure| self.failed(&failure))?;
         }
@@ -127,7 +127,7 @@ impl Door {
             Ok(answer) => {
                 Ok(pb::LeaseKeepAliveResponse { header: Some(header(&answer.header)), id, ttl: seconds(answer.body) })
             }
-            // It has ended: said so by a TTL of nothing, and the stream goes on.
+            // Report an expired lease with a TTL of 0, and keep the stream open.
             Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
                 Ok(pb::LeaseKeepAliveResponse { header: Some(header(&self.service().header())), id, ttl: 0 })
             }
@@ -147,7 +147,7 @@ fn renewals(
         let (door, context) = (door.clone(), context.clone());
         async move { door.keep_alive(&context, request?.id, needs_leader).await }
     });
-    // The first failure is the stream's last word.
+    // The stream ends after the first error.
     let answers = answers.buffered(KEEP_ALIVES_AT_ONCE).scan(false, |failed, answer| {
         let over = std::mem::replace(failed, answer.is_err());
         std::future::ready((!over).then_some(answer))

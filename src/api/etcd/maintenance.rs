@@ -1,5 +1,5 @@
-//! etcd's `Maintenance`. What has no meaning here is answered honestly and does no harm: there is nothing
-//! to defragment, and no older version to go back to.
+//! etcd's `Maintenance` service. Calls that do not apply to Tenure get a truthful response and have no effect: there is
+//! nothing to defragment, and no older version to downgrade to.
 
 use super::convert::header;
 use super::errors::{BAD_TRANSFEREE, DOWNGRADE_FORMAT, DOWNGRADE_TARGET, NO_DOWNGRADE, known};
@@ -14,13 +14,13 @@ use futures_util::{StreamExt, stream};
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 
-/// Of the state's format, as etcd numbers its own.
+/// The storage format version, in etcd's numbering.
 const STORAGE_VERSION: &str = "3.6.0";
-/// Not 0, which is no hash to etcd's clients and left out of JSON.
+/// The hash of an empty store. It is not 0, which etcd's clients treat as no hash and JSON omits.
 const HASH_OF_NOTHING: u32 = 1;
 const HASH_PAGE_KEYS: u64 = 1_000;
 const HASH_PAGE_BYTES: u64 = 4 << 20;
-/// The newest state is written to disk before it is streamed.
+/// The timeout for a snapshot. It is long because the state is written to disk before it is streamed.
 const SNAPSHOT: Duration = Duration::from_secs(60);
 
 #[tonic::async_trait]
@@ -40,7 +40,7 @@ impl Maintenance for Door {
                 });
                 Ok(Response::new(pb::AlarmResponse { header: Some(self.now()), alarms: alarms.collect() }))
             }
-            // An alarm here is a fact about the store: it goes when its cause does, and not before.
+            // Alarms reflect the state of the store. They clear only when their cause is gone.
             AlarmAction::Deactivate => {
                 let allowed = self.service().auth().authorize(&context.caller, &Demand::on_call());
                 allowed.map_err(|failure| self.failed(&failure))?;
@@ -62,7 +62,8 @@ impl Maintenance for Door {
         Ok(Response::new(pb::StatusResponse {
             header: Some(self.now()),
             version: ETCD_VERSION.to_owned(),
-            // What counts against the quota, with which clients compare it. They take nothing for no answer.
+            // Report the bytes that count against the quota, because clients compare the two. They treat 0 as no
+            // answer.
             db_size: size(status.db_bytes_in_use.max(1)),
             leader: leader.unwrap_or_default(),
             raft_index: status.raft_index,
@@ -88,7 +89,7 @@ impl Maintenance for Door {
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let context = self.context(&request)?;
         let answer = self.service().kv().hash_state(&context, None).await.map_err(|failure| self.failed(&failure))?;
-        // The first 32 of its bits.
+        // Use the first 32 bits of the hash.
         let hash = answer.body.hash.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
         let hash = hash.ok_or_else(|| Status::internal("etcdserver: the hash is none"))?;
         Ok(Response::new(pb::HashResponse { header: Some(header(&answer.header)), hash }))
@@ -146,7 +147,7 @@ impl Maintenance for Door {
     }
 }
 
-/// A backup ends with the SHA-256 of all that stands before.
+/// Streams a snapshot in chunks. A backup ends with the SHA-256 of everything before it.
 fn chunks(image: SnapshotStream) -> Answers<pb::SnapshotResponse> {
     let chunks = stream::unfold((image.chunks, image.length), move |(mut chunks, left)| async move {
         let blob = match chunks.recv().await? {
@@ -172,7 +173,7 @@ impl Door {
         if full { vec![alarm] } else { Vec::new() }
     }
 
-    /// Over the keys as they were at a revision, which is the same on every member that has reached it.
+    /// Hashes the keys as of a revision. The result is the same on every member that has reached that revision.
     async fn hash_at(&self, context: &Context, revision: Revision) -> Result<u32, Status> {
         let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
         let mut hash = 0;

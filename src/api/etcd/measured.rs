@@ -1,4 +1,4 @@
-//! Calls as metrics count them: the bytes of both sides, and how each ends.
+//! Metrics for gRPC calls: bytes received and sent, and each call's final status.
 
 use super::methods::MethodDef;
 use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics};
@@ -44,7 +44,7 @@ fn note_end(call: &mut GrpcCall, headers: &HeaderMap) {
     }
 }
 
-/// Shows each frame to `note`, which goes with the body.
+/// A body that passes each frame to `note`. `note` is dropped with the body.
 struct Measured<F> {
     body: Plain,
     note: F,

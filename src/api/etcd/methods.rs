@@ -14,7 +14,7 @@ pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 pub(super) struct MethodDef {
     pub(super) path: &'static str,
     pub(super) right: Right,
-    /// The `audit_name` of the REST operation that does the same, if there is one.
+    /// The `audit_name` of the equivalent REST operation, if there is one.
     pub(super) audit_name: Option<&'static str>,
     /// See `OperationDef::administers`.
     pub(super) administers: bool,
@@ -51,7 +51,7 @@ pub(super) static METHODS: &[MethodDef] = &[
     upkeep("/etcdserverpb.Maintenance/Downgrade", Operators),
     upkeep("/etcdserverpb.Maintenance/Defragment", OperatorsHere),
     method("/etcdserverpb.Maintenance/Hash", OperatorsHere).like(Operation::HashGet),
-    // It reads every value.
+    // Needs root, because it reads every value.
     method("/etcdserverpb.Maintenance/HashKV", RootHere).like(Operation::HashGet),
     method("/etcdserverpb.Auth/Authenticate", Anybody).like(Operation::AuthLogin),
     method("/etcdserverpb.Auth/AuthStatus", Anybody),
@@ -108,7 +108,7 @@ const fn upkeep(path: &'static str, admits: Admits) -> MethodDef {
 }
 
 impl MethodDef {
-    /// Takes the auditing and the on-call rule from the REST operation that does the same.
+    /// Copies the audit settings and the on-call rule from the equivalent REST operation.
     const fn like(mut self, operation: Operation) -> Self {
         let def = operation.def();
         self.right.is_on_call_duty = def.is_on_call_duty;

@@ -1,9 +1,11 @@
-//! The etcd v3 door: gRPC on the client port, and the JSON gateway, which is a codec in front of it.
+//! The etcd v3 API: gRPC on the client port, and the JSON gateway, which is a codec in front of it.
 //!
-//! Invariants: one set of conversions and one table of errors serve both; what a call means is decided in
-//! `service`. Streams are made outside the services' methods, whose lifetimes would have the compiler ask anew for each
-//! whether all that they hold may be sent between threads. Every stream ends at shutdown, and holds a bounded part of what it has still to say. It must
-//! not know REST's names, nor anything below `service`.
+//! Invariants: both share one set of conversions and one error table, and `service` decides what a call means. Every
+//! stream ends at shutdown and buffers a bounded amount of output. It must not know REST's names, or anything below
+//! `service`.
+//!
+//! Streams are built outside the gRPC methods. Inside them, the methods' lifetimes would make the compiler repeat the
+//! `Send` check of everything a stream holds.
 
 mod audited;
 mod auth;
@@ -51,21 +53,21 @@ use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
 use tower::util::BoxCloneSyncService;
 
-/// The stream of a call's answers.
+/// The response stream of a call.
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
-/// What a request may be longer than a write: a message around it, and ranges of long keys.
+/// How much a message may exceed the write limit, to allow for its envelope and for ranges of long keys.
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
-/// What a request or answer costs besides its message.
+/// Fixed overhead that a request or response is charged in the byte budget, on top of its message.
 const CALL_BYTES: usize = 512;
 
-/// Every service's code hangs on this: a cheap handle.
+/// The handle that implements every gRPC service. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Door {
     state: Arc<State>,
-    /// Of the namespace that is asked.
+    /// The service of the namespace that the request is for.
     service: Service,
-    /// By what a namespace's clients reach it, which the members' addresses do not.
+    /// The URL by which the client reached its namespace. The members' own addresses do not lead there.
     url: Option<Arc<str>>,
     trail: Option<Arc<Trail>>,
 }
@@ -89,8 +91,8 @@ impl fmt::Debug for Etcd {
     }
 }
 
-/// Has a service answer a request, which is bounded, may be compressed, and then counts as what comes out; answers are as
-/// large as they must be.
+/// Calls a gRPC service. The request may be compressed, and its size limit applies after decompression. Responses have
+/// no size limit.
 macro_rules! answered {
     ($server:expr, $request:expr, $bytes:expr) => {
         $server
@@ -109,9 +111,9 @@ impl Etcd {
         Self { door, reflection: reflection(), message_bytes_max }
     }
 
-    /// Answers a gRPC call, whichever service it is for.
+    /// Handles a gRPC call to any service.
     pub(super) async fn grpc(&self, request: Request) -> Response {
-        // Whoever speaks HTTP/1.1 is no gRPC client; a page in a browser could be.
+        // No gRPC client speaks HTTP/1.1, but a web page in a browser could.
         if request.version() != Version::HTTP_2 {
             return plain(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
         }
@@ -121,7 +123,7 @@ impl Etcd {
     /// Asks the guard about a call, and notes the caller in the request's extensions.
     async fn identify(&self, request: &mut Request, right: Right) -> Result<Admitted, Status> {
         let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
-        // Even a connection without a place may ask for health.
+        // Health checks are served even when the port is over its limits on connections or requests.
         if path != HEALTH_CHECK && extensions.get::<NoPlace>().is_some() {
             return Err(status(&Failure::not_proposed(Why::Overloaded)));
         }
@@ -211,13 +213,13 @@ impl Etcd {
     }
 }
 
-/// A call that may go on to its method.
+/// A call that has passed the guard.
 struct Admitted {
     door: Door,
     token_ends_ms: Option<u64>,
 }
 
-/// Answers a gRPC call with nothing but a status.
+/// Builds a gRPC response that has only a status.
 pub(super) fn refused(status: Status) -> Response {
     status.into_http::<tonic::body::Body>().map(Body::new)
 }
@@ -234,15 +236,15 @@ pub(super) fn unavailable(why: &str) -> Status {
     Status::unavailable(format!("etcdserver: {why}"))
 }
 
-/// The last word to who has a token that ends while a stream is open.
+/// Returns the trailers that end a stream whose token has expired.
 fn run_out() -> http::HeaderMap {
     let mut trailers = http::HeaderMap::new();
-    // A text that is known can be said.
+    // This cannot fail, because the message is a known constant.
     status(&AuthRefusal::InvalidToken.into()).add_header(&mut trailers).ok();
     trailers
 }
 
-/// Whether this request is for the etcd door, and for which side of it.
+/// Returns true for a gRPC request. `is_gateway` detects requests for the JSON gateway.
 pub(super) fn is_grpc(headers: &http::HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
@@ -262,14 +264,14 @@ fn plain(status: StatusCode, text: &'static str) -> Response {
 fn reflection() -> Option<Reflection> {
     let builder =
         || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(pb::DESCRIPTORS);
-    // Made from what the build has checked; without it everything else still serves.
+    // The build has validated the descriptors. If this fails anyway, everything but reflection still works.
     Some(Reflection {
         v1: BoxCloneSyncService::new(builder().build_v1().ok()?),
         v1alpha: BoxCloneSyncService::new(builder().build_v1alpha().ok()?),
     })
 }
 
-/// Who a call is from.
+/// The caller of a request, or the reason why it was refused.
 #[derive(Debug, Clone)]
 struct Identity(Result<Caller, Failure>);
 
@@ -287,7 +289,7 @@ fn missing_namespace(named: Option<&str>, failure: &Failure) -> Option<Status> {
 }
 
 impl Door {
-    /// A handle for one request in the namespace of `service`.
+    /// Returns a handle for one request in the namespace of `service`.
     fn for_request(&self, service: Service, request: &Request) -> Self {
         let host = service.namespace().and_then(|_| addressed::host(request.uri(), request.headers()));
         let scheme = if request.extensions().get::<Encrypted>().is_some() { "https" } else { "http" };
@@ -312,19 +314,20 @@ impl Door {
         self.service().membership().leader_id().is_some()
     }
 
-    /// The client asks to be refused, or cut off, while nobody leads.
+    /// Returns true if the client wants its call to fail, or its stream to close, when there is no leader.
     fn needs_leader(&self, metadata: &MetadataMap) -> bool {
         metadata.get("hasleader").is_some_and(|wanted| wanted == "true")
     }
 
-    /// For a call with one answer: until when the client waits, and whether it goes on without a leader.
+    /// Builds the context of a unary call, with the client's deadline. Fails if the client requires a leader and there
+    /// is none.
     fn context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         let most = Duration::from_millis(TIMEOUT_MAX_MS);
         let timeout = deadline(request.metadata()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
         Ok(Context { timeout, ..self.stream_context(request)? })
     }
 
-    /// For a stream, each of whose steps has its own time.
+    /// Builds the context of a stream. The timeout applies to each step separately.
     fn stream_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         if self.needs_leader(request.metadata()) && !self.has_leader() {
             return Err(known(NO_LEADER));
@@ -335,7 +338,7 @@ impl Door {
     }
 }
 
-/// How long the client waits for the whole call: `grpc-timeout`, a number of at most eight digits and a unit.
+/// Parses `grpc-timeout`, the client's deadline for the whole call: at most eight digits and a unit.
 fn deadline(metadata: &MetadataMap) -> Option<Duration> {
     let text = metadata.get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -355,7 +358,7 @@ fn deadline(metadata: &MetadataMap) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    /// A method without a row in the table of who may call it does not pass, and neither does a row without a method.
+    /// Every gRPC method has a row in `METHODS`, and every row has a method.
     #[test]
     fn every_method_says_who_may_call_it() {
         use std::collections::BTreeSet;

@@ -1,5 +1,5 @@
-//! The messages and services that `build.rs` makes from `proto/`. Nothing is written by hand here, and
-//! what is made knows nothing of ours.
+//! The messages and services that `build.rs` generates from `proto/`. Nothing here is handwritten, and the generated
+//! code does not depend on ours.
 #![allow(
     unreachable_pub,
     missing_debug_implementations,
@@ -10,5 +10,5 @@
 
 include!(concat!(env!("OUT_DIR"), "/etcd.rs"));
 
-/// All of them as a `FileDescriptorSet`, for reflection and the JSON gateway.
+/// The encoded `FileDescriptorSet`, for reflection and the JSON gateway.
 pub(crate) const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/etcd.bin"));

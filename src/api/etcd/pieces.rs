@@ -1,7 +1,8 @@
-//! Answers that hold stored values, as long as they may be: made piece by piece as the client takes them.
+//! Encodes responses that contain stored values piece by piece as the client reads them, because they can be very
+//! large.
 //!
-//! Invariants: a large value goes out as it lies in the store, without a copy; whatever has not been written to the
-//! client yet counts in the member's budget.
+//! Invariants: a large value is sent from the store's own buffer, without a copy. Everything not yet written to the
+//! client counts against the member's byte budget.
 
 use super::errors::status;
 use super::methods::{SNAPSHOT, WATCH};
@@ -25,18 +26,18 @@ use tonic::Status;
 
 /// The length of a gRPC message's frame header: a flag and the message's length.
 pub(super) const FRAME_HEAD: usize = 5;
-/// A piece is about so long. Shorter messages are made at once.
+/// The approximate size of a piece. Smaller messages are encoded in one go.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
-/// Longer values are not copied.
+/// Values longer than this are not copied.
 const COPIED_BYTES_MAX: usize = 4 << 10;
-/// Of `value` in `mvccpb.KeyValue`.
+/// The field number of `value` in `mvccpb.KeyValue`.
 const VALUE: u32 = 5;
-/// At a time; a stream of a connection takes as much itself.
+/// Frames up to this size are not charged to the budget. A stream on a connection takes about as much memory by itself.
 const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 
 /// A message that holds stored values.
 pub(super) trait Stored: Message + Sized {
-    /// The same fields in the same order as encoding it would give.
+    /// Splits the message into parts, with the same fields in the same order as its normal encoding.
     fn cut(self, parts: &mut Parts);
 }
 
@@ -82,7 +83,7 @@ impl Stored for pb::TxnResponse {
     }
 }
 
-/// What stands around the lists of stored values, and these.
+/// A message split into lists of stored values and the encoded bytes around them.
 #[derive(Debug, Default)]
 pub(super) struct Parts {
     lists: VecDeque<List>,
@@ -97,7 +98,7 @@ struct List {
 }
 
 impl Parts {
-    /// Fields of the message that is under way: several encodings, one after another, are one message.
+    /// Appends fields to the current message. In protobuf, concatenated encodings form one message.
     fn fields(&mut self, message: &impl Message) {
         append(message, &mut self.behind);
     }
@@ -132,20 +133,20 @@ fn append(message: &impl Message, to: &mut Vec<u8>) {
     debug_assert!(encoded.is_ok(), "a vector grows");
 }
 
-/// What these take until they have been sent.
+/// Returns the memory that these entries take until they have been sent.
 pub(super) fn weight(kvs: &[KeyValue]) -> usize {
     size_of_val(kvs) + kvs.iter().map(Message::encoded_len).sum::<usize>()
 }
 
-/// A successful answer of one message: its bytes, then the trailers.
+/// The body of a successful unary response: the message's bytes, then the trailers.
 #[derive(Debug)]
 pub(super) struct Pieces {
-    /// The next piece, as far as it has been made.
+    /// The part of the next piece that is already encoded.
     begun: Vec<u8>,
-    /// Goes before it.
+    /// A large value to send before `begun`.
     value: Option<Bytes>,
     rest: Parts,
-    /// What it holds until it has been sent.
+    /// The memory that the response holds until it has been sent.
     bytes: usize,
     admission: Option<Admission>,
     ended: bool,
@@ -168,12 +169,12 @@ impl Pieces {
         Ok(Self { begun, value: None, rest, bytes, admission: None, ended: false })
     }
 
-    /// What it counts for in the budget.
+    /// Returns the size to charge to the byte budget.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Goes out in place of the message, which tonic would encode into one buffer.
+    /// Builds a response that sends these pieces instead of its message, which tonic would encode into one buffer.
     pub(super) fn answer<T: Default>(mut self, admission: Admission) -> tonic::Response<T> {
         self.admission = Some(admission);
         let mut response = tonic::Response::new(T::default());
@@ -181,7 +182,7 @@ impl Pieces {
         response
     }
 
-    /// The same for what has happened, and is told whatever the budget says.
+    /// Like `answer`, for a completed write, which is answered even if the byte budget is exhausted.
     pub(super) fn owed<T: Default>(self, mut admission: Admission) -> tonic::Response<T> {
         admission.cover(self.bytes);
         self.answer(admission)
@@ -217,7 +218,7 @@ impl Pieces {
         append(&kv, piece);
         begin(VALUE, value.len(), piece);
         self.value = Some(value);
-        // What is behind the value.
+        // Encode the field that follows the value.
         append(&KeyValue { lease, ..KeyValue::default() }, &mut self.begun);
     }
 
@@ -257,19 +258,19 @@ impl Body for Pieces {
     }
 }
 
-/// How a call ends.
+/// Builds the trailers that end a call.
 fn trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::with_capacity(2);
     status.add_header(&mut trailers)?;
     Ok(Frame::trailers(trailers))
 }
 
-/// Rides with an answer of tonic's.
+/// A response extension that carries the pieces through tonic.
 #[derive(Debug, Clone)]
 struct InPlace(Arc<Pieces>);
 
-/// Any other answer. What is much at a time counts until it has been written; if it may be refused and there is no
-/// room, the call ends with that instead.
+/// The body of a response that is not sent as `Pieces`. A large frame counts against the byte budget until it is
+/// written. With `IfThereIsRoom`, an exhausted budget ends the call with an error.
 struct Counted {
     body: tonic::body::Body,
     service: Service,
@@ -317,17 +318,17 @@ impl Body for Counted {
     }
 }
 
-/// How the bytes of answers count that are not made here.
+/// How responses that tonic encodes are charged to the byte budget.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Counting {
-    /// A backup that has begun is worth more than what else is asked for.
+    /// Charge even if the budget is exhausted, because a running backup matters more than other requests.
     Always,
-    /// Or the call ends where there is no room.
+    /// End the call if the budget is exhausted.
     IfThereIsRoom,
 }
 
 impl Counting {
-    /// None for watches: what they have still to say has bounds of its own.
+    /// Returns the rule for a method. Watches have none, because their pending responses have their own limits.
     pub(super) fn of(path: &str) -> Option<Self> {
         match path {
             WATCH => None,
@@ -337,7 +338,7 @@ impl Counting {
     }
 }
 
-/// An answer of tonic's as it goes out.
+/// Gives a tonic response its final body: the attached `Pieces`, or else its own body, charged as `counting` says.
 pub(super) fn outgoing(
     answer: Response<tonic::body::Body>,
     counting: Option<Counting>,
@@ -389,7 +390,7 @@ mod tests {
         all
     }
 
-    /// What a client gets is what it would get of the whole message.
+    /// Checks that the pieces add up to the normal encoding of the message.
     fn check(message: impl Stored + Clone) {
         let whole = message.encode_to_vec();
         let all = pieces(message).concat();

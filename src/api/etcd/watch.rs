@@ -1,9 +1,11 @@
-//! etcd's `Watch`: many watches on one stream.
+//! etcd's `Watch` service: many watches on one stream.
 //!
-//! One task reads the requests and follows the watches, which send into one bounded queue, in which the
-//! order of each watch is kept: a change that many watches tell wakes it once. Invariants: `created` comes
-//! before a watch's events and `canceled` after them; nothing is left out or split, except where the client
-//! asks for fragments; a word on progress never overtakes events of any watch that it speaks for.
+//! One task reads the requests and drives all watches, so a change that many watches report wakes it only once. The
+//! watches send into one bounded queue, which keeps each watch's order.
+//!
+//! Invariants: `created` comes before a watch's events, and `canceled` after them. Nothing is omitted, and nothing is
+//! split unless the client asks for fragments. A progress notification never overtakes the events of a watch that it
+//! covers.
 
 mod progress;
 mod queue;
@@ -38,11 +40,11 @@ use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-/// How often the leader is looked for on behalf of a client that goes nowhere without one.
+/// How often to check for a leader, for a client that requires one.
 const LEADER_LOOK: Duration = Duration::from_millis(100);
-/// Between looks for a watch that has not got as far as it was asked about.
+/// The delay before asking a watch again that has not yet reached the revision of a progress request.
 const PROGRESS_AGAIN: Duration = Duration::from_millis(2);
-/// How etcd names no watch at all.
+/// etcd's id for "no particular watch".
 const NO_WATCH: i64 = -1;
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -67,7 +69,7 @@ impl Watch for Door {
         }
         let (out, answers) = queue(self.service().stopping().clone());
         let (follow, followed) = mpsc::channel(1);
-        // Whom nobody knows opens no watch.
+        // A caller that was refused gets an anonymous group, but never opens a watch in it.
         let group = self.service().watches().open_group(caller.clone().unwrap_or(Caller::Anonymous));
         let group = group.map_err(|failure| self.failed(&failure))?;
         let side = Arc::new(Side { door: self.clone(), group, watches: Watches::default(), out });
@@ -77,7 +79,7 @@ impl Watch for Door {
     }
 }
 
-/// Watches the end of the member itself, to say so.
+/// Runs a watch stream. It observes shutdown itself, so that it can notify the client.
 fn serve(
     session: Session,
     requests: Streaming<pb::WatchRequest>,
@@ -93,7 +95,8 @@ fn serve(
     })
 }
 
-/// Follows the watches of a stream: each by itself, and the changes of those that are up with the store together.
+/// Drives a stream's watches. Each runs on its own, but changes for those that have caught up with the store are read
+/// together.
 async fn follow_all(mut new: mpsc::Receiver<Followed>, side: Arc<Side>) {
     let mut watches = FuturesUnordered::new();
     loop {
@@ -111,7 +114,7 @@ async fn follow_all(mut new: mpsc::Receiver<Followed>, side: Arc<Side>) {
     }
 }
 
-/// What a stream and its watches share.
+/// State that a stream shares with its watches.
 struct Side {
     door: Door,
     group: WatchGroup,
@@ -120,8 +123,8 @@ struct Side {
 }
 
 impl Side {
-    /// Tells of the watches that are up with the store; true if there is more. What there is no room for, the watch
-    /// itself waits with.
+    /// Sends changes for the watches that have caught up with the store, and returns true if there are more. If the
+    /// queue is full, the watch keeps its changes and waits for room itself.
     fn read(&self) -> bool {
         let at = header_at(&self.door, 0);
         self.group.read(|id, changes| {
@@ -131,7 +134,7 @@ impl Side {
         })
     }
 
-    /// Says what is known of progress once every watch has answered; false if the client has gone.
+    /// Sends the progress notification once every watch has reported. Returns false if the client is gone.
     async fn settle(&self) -> bool {
         while let Some(revision) = self.watches.settled(|| self.group.standing()) {
             if !self.out.send(progress_of(&self.door, NO_WATCH, revision)).await {
@@ -143,18 +146,18 @@ impl Side {
     }
 }
 
-/// One stream.
+/// One watch stream.
 struct Session {
     side: Arc<Side>,
-    /// Or why no watch will be created.
+    /// The caller, or the reason why every watch on this stream will be refused.
     caller: Result<Caller, Failure>,
     address: Option<IpAddr>,
-    /// Of which each watch is a part.
+    /// The stream's audit trail. Each watch is recorded as a part of it.
     trail: Option<Arc<Trail>>,
     follow: mpsc::Sender<Followed>,
 }
 
-/// The client has gone.
+/// The client has disconnected.
 struct Gone;
 
 impl Session {
@@ -171,7 +174,7 @@ impl Session {
                 () = stopping.cancelled() => return self.side.out.say_last(known(STOPPED)),
             };
             let done = match request {
-                // It asks for nothing more, and still listens.
+                // The client has stopped sending but is still receiving.
                 Ok(None) => {
                     listening = false;
                     Ok(())
@@ -185,7 +188,7 @@ impl Session {
         }
     }
 
-    /// Ends once nobody has led for three election timeouts.
+    /// Completes once there has been no leader for three election timeouts. Never completes unless `needed`.
     async fn leaderless(&self, needed: bool) {
         if !needed {
             return std::future::pending().await;
@@ -205,7 +208,7 @@ impl Session {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(create).await,
             Some(RequestUnion::CancelRequest(cancel)) => {
-                // One that is not known has ended already: nothing is said.
+                // An unknown watch has already ended, so it gets no response.
                 if let Some(ended) = self.side.watches.cancel(cancel.watch_id) {
                     ended.cancelled().await;
                     self.side.watches.forget(cancel.watch_id);
@@ -295,11 +298,12 @@ impl Session {
         match opened {
             Ok(mut answer) => {
                 answer.body.is_read_from(self.address);
-                // What may have to be told in parts waits for room between them.
+                // A watch that may send fragments has to wait for room between them, so it stays out of the group.
                 if !create.fragment {
                     answer.body.join(&self.side.group, id);
                 }
-                // Before the client knows of it: no word on progress must overtake its events.
+                // Register the watch before the client learns of it, so that no progress notification overtakes its
+                // events.
                 let (bell, ended) = (Arc::new(Bell::default()), CancellationToken::new());
                 self.side.watches.add(id, Arc::clone(&bell), ended.clone());
                 let begins = if create.start_revision > 0 { at } else { header(&answer.header) };
@@ -325,7 +329,7 @@ impl Session {
     }
 }
 
-/// Why a watch is cancelled, in the form in which etcd's clients compare it.
+/// Formats the reason for cancelling a watch, in the form that etcd's clients match on.
 fn reason(failure: &Failure) -> String {
     let status = status(failure);
     format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
@@ -340,7 +344,8 @@ fn progress_of(door: &Door, watch_id: i64, revision: Revision) -> pb::WatchRespo
     pb::WatchResponse { header: Some(header_at(door, revision)), watch_id, ..pb::WatchResponse::default() }
 }
 
-/// As etcd says it: without a revision in the header, and without a reason but the compacted revision.
+/// Builds the cancellation of a compacted watch as etcd does: no revision in the header, and no reason other than
+/// `compact_revision`.
 fn compacted_away(door: &Door, watch_id: i64, compact_revision: Revision) -> pb::WatchResponse {
     pb::WatchResponse {
         header: Some(header_at(door, 0)),
@@ -351,17 +356,17 @@ fn compacted_away(door: &Door, watch_id: i64, compact_revision: Revision) -> pb:
     }
 }
 
-/// One watch being followed.
+/// A running watch.
 struct Followed {
     side: Arc<Side>,
     id: i64,
     stream: WatchStream,
     fragment: bool,
-    /// When the watch began: what a change of this revision or an older one replaced is gone.
+    /// The compacted revision when the watch began. Changes up to this revision are sent without previous values.
     compacted: Revision,
     notify: bool,
     bell: Arc<Bell>,
-    /// Whoever cancels it waits for its last word.
+    /// Signals when dropped, so that a cancel request can wait for the watch's last response.
     _ended: DropGuard,
 }
 
@@ -396,11 +401,12 @@ impl Followed {
                     }
                     false
                 }
-                // Nothing is listed on a watch that begins with changes.
+                // These steps occur only with an initial listing, which etcd watches never request.
                 Some(WatchStep::Listed(_) | WatchStep::Synced(_) | WatchStep::Reset(_)) => true,
                 None => false,
             };
-            // Who was not told that it ended goes on counting: no word on progress may speak for it.
+            // If the client was not told that the watch ended, it stays registered, so that no progress notification
+            // covers it.
             if !going_on {
                 return;
             }
@@ -474,7 +480,8 @@ fn push_events(events: &mut Vec<mvccpb::Event>, change: Change) {
     }));
 }
 
-/// Parts of at most about so many bytes, each of at least one event; all but the last say that more comes.
+/// Splits a response into fragments of roughly `bytes_max` at most, each with at least one event. All but the last have
+/// `fragment` set.
 fn fragments(whole: pb::WatchResponse, bytes_max: usize) -> Vec<pb::WatchResponse> {
     let empty = pb::WatchResponse { events: Vec::new(), ..whole.clone() };
     let mut parts = Vec::new();

@@ -1,6 +1,6 @@
-//! JSON without surprises: `read` parses strictly (no duplicate members, bounded depth, no trailing
-//! bytes) and keeps each value's own bytes, so that an embedded value is stored exactly as it was
-//! sent; `write` builds answers by pushing members in their documented order.
+//! Strict JSON. `read` rejects duplicate fields, excessive nesting and trailing bytes. It keeps each value's original
+//! bytes, so an embedded value is stored exactly as it was sent. `write` builds responses by appending fields in their
+//! documented order.
 
 pub(crate) mod read;
 pub(crate) mod write;

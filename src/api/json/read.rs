@@ -1,12 +1,11 @@
-//! A strict JSON reader (RFC 8259). Numbers are kept as text: nothing is rounded before it is known
-//! what the number is for.
+//! A strict JSON reader (RFC 8259). Numbers are kept as text, so nothing is rounded before the target type is known.
 
 use crate::model::limits::JSON_DEPTH_MAX;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use thiserror::Error;
 
-/// A value and the bytes it was written as.
+/// A parsed value and its original bytes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Node<'a> {
     pub(crate) raw: &'a [u8],
@@ -20,12 +19,12 @@ pub(crate) enum Value<'a> {
     Number(&'a str),
     String(Cow<'a, str>),
     Array(Vec<Node<'a>>),
-    /// In the order written; names are unique.
+    /// Fields in their original order. Names are unique.
     Object(Vec<(Cow<'a, str>, Node<'a>)>),
 }
 
 impl Value<'_> {
-    /// For messages: what it is, with its article.
+    /// Returns the type's name with its article, for error messages.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -321,7 +320,7 @@ mod tests {
         }
     }
 
-    /// Texts near JSON, so that both verdicts occur often.
+    /// Generates valid and slightly damaged JSON, so that both outcomes occur often.
     fn json_like() -> impl Strategy<Value = String> {
         let leaf = prop_oneof![
             Just("null".to_owned()),

@@ -1,9 +1,9 @@
-//! Building JSON answers into one buffer.
+//! Builds JSON responses in a single buffer.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-/// Pushes members and items; commas are its business, matching brackets the caller's.
+/// Appends object fields and array items. The writer inserts commas, and the caller must balance brackets.
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
     buffer: Vec<u8>,
@@ -30,7 +30,7 @@ impl Writer {
         self.needs_comma = false;
     }
 
-    /// `{`, as an item or as what `name` announced.
+    /// Opens an object, as an array item or as the value after `name`.
     pub(crate) fn open(&mut self) {
         self.separate();
         self.buffer.push(b'{');
@@ -57,13 +57,13 @@ impl Writer {
         self.needs_comma = false;
     }
 
-    /// Bytes between JSON texts, as they are.
+    /// Appends raw bytes between JSON texts.
     pub(crate) fn plain(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
         self.needs_comma = false;
     }
 
-    /// A member's name; its value must follow. Names are ours: plain ASCII.
+    /// Writes a field's name, which its value must follow. The name is not escaped, so it must be plain ASCII.
     pub(crate) fn name(&mut self, name: &str) {
         self.separate();
         self.buffer.push(b'"');
@@ -109,13 +109,13 @@ impl Writer {
         self.raw(name, if value { b"true" } else { b"false" });
     }
 
-    /// `json` is JSON already.
+    /// Writes a field whose value is already JSON.
     pub(crate) fn raw(&mut self, name: &str, json: &[u8]) {
         self.name(name);
         self.item_raw(json);
     }
 
-    /// Bytes as a string under `name` if they are UTF-8, else as base64 under `base64_name`.
+    /// Writes bytes as a string under `name` if they are UTF-8, and otherwise as base64 under `base64_name`.
     pub(crate) fn bytes(&mut self, name: &str, base64_name: &str, bytes: &[u8]) {
         match std::str::from_utf8(bytes) {
             Ok(text) => self.text(name, text),
@@ -123,18 +123,18 @@ impl Writer {
         }
     }
 
-    /// The members that another writer collected outside of any bracket.
+    /// Appends the fields that another writer collected without enclosing brackets.
     pub(crate) fn members(&mut self, members: &Writer) {
         self.item_raw(&members.buffer);
     }
 
-    /// `key` or `key_base64`.
+    /// Writes a key as `key` or `key_base64`.
     pub(crate) fn key(&mut self, key: &[u8]) {
         self.bytes("key", "key_base64", key);
     }
 }
 
-/// Decimal digits, last one first.
+/// Returns the decimal digits in reverse order.
 fn itoa(mut value: u64) -> Digits {
     let mut digits = Digits::default();
     loop {
@@ -146,7 +146,7 @@ fn itoa(mut value: u64) -> Digits {
     }
 }
 
-/// Room for the 20 digits of `u64::MAX` and a sign, without an allocation.
+/// A stack buffer for the 20 digits of `u64::MAX` and a sign.
 #[derive(Default)]
 struct Digits {
     bytes: [u8; 21],

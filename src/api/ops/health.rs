@@ -1,4 +1,4 @@
-//! `/livez` and `/readyz` as Kubernetes asks, `/health` as etcd answers.
+//! Health endpoints: `/livez` and `/readyz` in the format of Kubernetes, and `/health` in etcd's.
 
 use super::text;
 use crate::api::call::{Call, NAMESPACE, Outcome};
@@ -15,11 +15,11 @@ use std::time::Duration;
 const PROBE: Names = Names { allowed: &[&["verbose", "exclude", "timeout", "pretty"]] };
 const HEALTH: Names = Names { allowed: &[NAMESPACE, &["serializable", "exclude", "timeout", "pretty"]] };
 const REPEATABLE: &[&str] = &["exclude"];
-/// Probes give up after a second or so: answer before that.
+/// Probes time out after about a second, so respond before that.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-/// The process answers: that is all liveness means. Waiting for a quorum here would have it restarted.
+/// Liveness means only that the process responds. Waiting for a quorum here would get the process restarted.
 pub(crate) async fn livez(call: &mut Call) -> Outcome {
     let query = call.query_repeating(&PROBE, REPEATABLE)?;
     let alive = [Check { name: "ping", result: Ok(()), vital: true }];
@@ -33,13 +33,13 @@ pub(crate) async fn readyz(call: &mut Call) -> Outcome {
     answer(call, &query, "readyz", &checks)
 }
 
-/// Comma-separated, repeated, or both.
+/// Returns the names in `exclude`, which may be comma-separated, repeated, or both.
 fn excluded(query: &Query) -> Vec<String> {
     let lists = query.all("exclude").map(String::from_utf8_lossy).collect::<Vec<_>>();
     lists.iter().flat_map(|list| list.split(',')).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// What etcd calls a check that it has, too.
+/// Returns etcd's name for a check that etcd also has.
 fn etcds_name(check: &'static str) -> &'static str {
     match check {
         "ping" | "running" => "serializable_read",
@@ -53,7 +53,7 @@ fn is_called(check: &Check, name: &str) -> bool {
     name == check.name || name == etcds_name(check.name)
 }
 
-/// All checks, or the one that the path names behind `what`.
+/// Reports all checks, or only the one that the path names after `what`.
 fn answer(call: &mut Call, query: &Query, what: &str, checks: &[Check]) -> Outcome {
     let path = call.parts.uri.path();
     let Some(name) = path.strip_prefix('/').and_then(|path| path.strip_prefix(what)?.strip_prefix('/')) else {
@@ -71,7 +71,7 @@ fn there_are(checks: &[Check]) -> String {
     format!("there are the checks {}", names.join(", "))
 }
 
-/// A check that the member can serve without only warns.
+/// Only vital checks can fail. The others just warn.
 fn is_failing(check: &Check) -> bool {
     check.vital && check.result.is_err()
 }
@@ -84,11 +84,11 @@ fn format_line(check: &Check) -> String {
     }
 }
 
-/// In the form of the Kubernetes API server: `[+]name ok` and a verdict.
+/// Formats the checks as the Kubernetes API server does: `[+]name ok` lines and a verdict.
 fn probe(query: &Query, what: &str, checks: &[Check]) -> Result<(StatusCode, String), Problem> {
     let excluded = excluded(query);
     let unknown = excluded.iter().filter(|name| !checks.iter().any(|check| is_called(check, name)));
-    // Said always: a name that is mistyped excludes nothing.
+    // Always warn about unknown names, because a mistyped name excludes nothing.
     let warnings: String = unknown
         .map(|name| format!("[!]exclude warning: no check is called {name:?}; {}\n", there_are(checks)))
         .collect();
@@ -111,14 +111,14 @@ fn probe(query: &Query, what: &str, checks: &[Check]) -> Result<(StatusCode, Str
     })
 }
 
-/// etcd's health: alarms, a leader, and a linearizable read unless a serializable one is enough.
+/// Serves etcd's `/health`. Checks alarms and, unless `serializable` is set, the leader and a linearizable read.
 pub(crate) async fn health(call: &mut Call) -> Outcome {
     let query = call.query_repeating(&HEALTH, REPEATABLE)?;
     let serializable = query.flag("serializable")?;
     let timeout = query.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
     let excluded = excluded(&query);
     let status = call.service.health().status();
-    // What is broken in one namespace is for that one to tell.
+    // A stopped namespace is reported by that namespace's own health check, not by the cluster's.
     let is_elsewhere = |alarm: &str| alarm == NAMESPACE_STOPPED && call.service.namespace().is_none();
     let alarms = status.alarms.iter().filter(|alarm| {
         ![SNAPSHOT_FAILED, CERTIFICATE, BACKUP, SPLIT_RESTORE, DISK_LOW, WRONG_CLUSTER].contains(*alarm)

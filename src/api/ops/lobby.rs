@@ -1,4 +1,4 @@
-//! What a member answers before it belongs to a cluster.
+//! The responses of a member that does not belong to a cluster yet.
 
 use super::text;
 use crate::api::body::Body;
@@ -7,7 +7,8 @@ use crate::api::status::Code;
 use hyper::{Request, Response, StatusCode};
 use std::future::{Ready, ready};
 
-/// `/livez` as ever, or whoever watches over this process would restart it for what others lack.
+/// Refuses everything except `/livez`. That must succeed, or a supervisor would restart this process while it waits for
+/// the other members.
 pub fn lobby<B>(request: Request<B>) -> Ready<Response<Body>> {
     if request.uri().path() == "/livez" {
         return ready(text(StatusCode::OK, "text/plain; charset=utf-8", "ok\n").response);

@@ -1,4 +1,4 @@
-//! `/metrics`, in the text that every reader of Prometheus's metrics understands, or as OpenMetrics to who asks for it.
+//! `/metrics`, in the classic Prometheus text format, or in OpenMetrics if the client asks for it.
 
 use super::text;
 use crate::api::call::{Call, Outcome};
@@ -24,12 +24,12 @@ pub(crate) async fn metrics(call: &mut Call) -> Outcome {
         encode(&mut page, &call.state.registry)
     };
     written.map_err(|_| Problem::new(Code::Internal, "the metrics could not be written"))?;
-    // Who says that it understands neither gets what it can read.
+    // A client that accepts neither type gets the classic format.
     let is_open = call.accepted(&TYPES).is_ok_and(|chosen| chosen == TYPES[1]);
     Ok(if is_open { text(StatusCode::OK, OPEN_METRICS, page) } else { text(StatusCode::OK, CLASSIC, classic(&page)) })
 }
 
-/// What a namespace's own people see, by the names that they know from an etcd.
+/// Builds the metrics that a namespace's users see, under etcd's metric names.
 fn of_namespace(status: &Status) -> Registry {
     let number = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
     let mut registry = Registry::default();
@@ -52,8 +52,8 @@ fn of_namespace(status: &Status) -> Registry {
     registry
 }
 
-/// OpenMetrics in the older format: there the head of a metric has the name of its samples, with `_total` for a counter,
-/// and units and the end are not told.
+/// Converts OpenMetrics to the classic format. There, `HELP` and `TYPE` lines use the sample's name (with `_total` for
+/// a counter), and there are no `UNIT` or `EOF` lines.
 fn classic(page: &str) -> String {
     let mut text = String::with_capacity(page.len());
     let mut help = None;

@@ -1,4 +1,4 @@
-//! What stands outside `/v1`: health, version, metrics, the contract itself and a cheat sheet.
+//! The endpoints outside `/v1`: health, version, metrics, the OpenAPI document and a cheat sheet.
 
 pub(crate) mod health;
 mod lobby;
@@ -17,7 +17,7 @@ use hyper::{Response, StatusCode};
 
 const PLAIN: Names = Names { allowed: &[ALWAYS] };
 
-/// A text that is never stored by anybody on the way.
+/// Builds a text response with `Cache-Control: no-cache`.
 fn text(status: StatusCode, content_type: &'static str, text: impl Into<bytes::Bytes>) -> Reply {
     let mut response = Response::new(Body::full(text));
     *response.status_mut() = status;
@@ -40,7 +40,7 @@ pub(crate) async fn version(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, None, json)
 }
 
-/// Twenty lines for somebody who has just found this port.
+/// Serves a twenty-line cheat sheet for somebody who has just found this port.
 pub(crate) async fn root(call: &mut Call) -> Outcome {
     call.query(&PLAIN)?;
     let status = call.state.service.health().status();

@@ -1,11 +1,11 @@
-//! The contract, as it was built in.
+//! Serves the OpenAPI document that is embedded in the binary.
 
 use super::{PLAIN, text};
 use crate::api::call::{Call, Outcome};
 
 const YAML: &str = include_str!("../../../openapi.yaml");
 
-/// Made of it by `build.rs`.
+/// `build.rs` generates this from the YAML.
 const JSON: &str = include_str!(concat!(env!("OUT_DIR"), "/openapi.json"));
 
 pub(crate) async fn yaml(call: &mut Call) -> Outcome {

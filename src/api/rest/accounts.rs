@@ -22,7 +22,7 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// As little as can be of a name in a path.
+/// The characters to percent-encode in a path segment: all but the unreserved ones.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 const CHANGE: Names = Names { allowed: &[WRITE, ALWAYS] };
@@ -30,10 +30,10 @@ const CHANGE_IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, WRITE, ALWAYS] 
 
 const USER_GET: Names = Names { allowed: &[NAMESPACE, ALWAYS, &["details"]] };
 const USER_DELETE: Names = Names { allowed: &[NAMESPACE, WRITE, ALWAYS, &["all"]] };
-/// An answer lists so many of a user's leases and claims, and counts the rest.
+/// A response lists at most this many of a user's leases, and as many claims. It only counts the rest.
 const HOLDINGS_SHOWN_MAX: usize = 1_000;
 
-/// The context of a request that changes something and says all by its path.
+/// Parses the query and returns the context of a write that has no body.
 pub(super) fn bare(call: &mut Call) -> Result<Context, Problem> {
     let names = if call.operation.reach == Reach::Namespace { &CHANGE_IN_NAMESPACE } else { &CHANGE };
     let query = call.query(names)?;
@@ -41,14 +41,14 @@ pub(super) fn bare(call: &mut Call) -> Result<Context, Problem> {
     call.context(&query)
 }
 
-/// The context and body of one that says more.
+/// Returns the context and the JSON body of a write.
 pub(super) async fn change(call: &mut Call) -> Result<(Context, Bytes), Problem> {
     let context = bare(call)?;
     call.body_is(&["application/json"])?;
     Ok((context, receive::whole(call).await?))
 }
 
-/// Those of a body that says what is wanted; a secret never comes by the query, which is logged on its way.
+/// Parses the fields of a JSON body. Secrets must come in the body, because queries get logged in transit.
 pub(super) fn members(body: &[u8]) -> Result<Fields<'_>, Problem> {
     if body.is_empty() { Ok(Fields::none()) } else { Fields::of(parse_body(body)?, "") }
 }
@@ -71,7 +71,7 @@ pub(super) fn maybe_text(json: &mut Writer, name: &str, text: Option<&str>) {
     }
 }
 
-/// `None` if the member is not given.
+/// Reads an array of strings. Returns `None` if the field is absent.
 pub(super) fn strings(fields: &mut Fields<'_>, name: &'static str) -> Result<Option<Vec<String>>, Problem> {
     let wrong = fields.wrong(name, "an array of strings");
     let Some(node) = fields.take(name) else { return Ok(None) };
@@ -252,7 +252,7 @@ pub(crate) async fn delete_user(call: &mut Call) -> Outcome {
     })
 }
 
-/// Writes a role that the store has defined itself.
+/// Writes a role that is not built in.
 fn write_role(json: &mut Writer, role: &RoleInfo) {
     write_rules(json, &role.name, list_rules(role.permissions.as_deref().unwrap_or_default()), false);
 }

@@ -1,4 +1,4 @@
-//! Authentication as a whole, and who asks: `/v1/auth`.
+//! `/v1/auth`: turning authentication on and off, logging in and out, and checking permissions.
 
 use super::fields::Fields;
 use super::query::Names;
@@ -23,7 +23,7 @@ use hyper::header::{HeaderValue, SET_COOKIE};
 use std::time::Duration;
 
 const WHOAMI: Names = Names { allowed: &[NAMESPACE, ALWAYS, &["cookie"]] };
-/// A day's work.
+/// The default lifetime of a login token: one working day.
 const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
@@ -57,7 +57,7 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     state(call, None, enabled)
 }
 
-/// For who has no token yet.
+/// Lists the available login methods, for clients that have no token yet.
 pub(crate) async fn ways(call: &mut Call) -> Outcome {
     call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
@@ -105,7 +105,8 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
     Ok(reply)
 }
 
-/// No script of a page can read it, no other site can send it, and it never leaves without TLS but on this host.
+/// Sets the session cookie. Scripts cannot read it, other sites cannot send it, and browsers send it without TLS only
+/// to localhost.
 pub(super) fn set_cookie(reply: &mut Reply, token: &str, seconds: u64) {
     let cookie = format!("{SESSION_COOKIE}={token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict; Secure");
     if let Ok(mut cookie) = HeaderValue::try_from(cookie) {
@@ -120,12 +121,12 @@ pub(crate) async fn logout(call: &mut Call) -> Outcome {
     let context = call.context(&query)?;
     let shown = Credentials::from_rest(&call.parts.headers).map_err(crate::model::Rejection::from)?;
     let (ended, header) = match &shown {
-        // A signed token ends by itself.
+        // A signed token is not revoked. It expires by itself.
         Credentials::Token(token) | Credentials::Cookie(token) if jwt::is_signed(token) => (false, None),
         Credentials::Token(token) | Credentials::Cookie(token) => {
             (true, Some(call.service.tokens().revoke(&context, token).await?.header))
         }
-        // These are shown with every request: there is nothing to end.
+        // These credentials are sent with every request, so there is no session to end.
         Credentials::Nothing | Credentials::Password { .. } | Credentials::Certificate(_) => (false, None),
     };
     let mut json = Writer::with_capacity(24);

@@ -1,4 +1,4 @@
-//! What has changed below a prefix: `/v1/log`, newest first, and `/v1/diff` between two revisions.
+//! Changes under a prefix. `/v1/log` lists them newest first, and `/v1/diff` compares two revisions.
 
 use super::cursor::{Cursor, filter_hash};
 use super::dto::{self, Values};
@@ -29,7 +29,7 @@ const DIFF: Names = Names {
     ],
 };
 
-/// The digest of what must not change between pages.
+/// Hashes the query parameters that must not change between pages.
 fn filter(query: &Query, names: &[&str]) -> super::cursor::FilterHash {
     filter_hash(names.iter().flat_map(|name| {
         let value = query.bytes(name);
@@ -119,7 +119,7 @@ pub(crate) async fn diff(call: &mut Call) -> Outcome {
             (call.locate(&context, read, Some(from)).await?, to, None)
         }
     };
-    // Named, so that all pages speak of the same.
+    // Pin the revision, so that all pages describe the same diff.
     let to = if to == 0 { call.service.header().revision } else { to };
     let op = DiffOp { range, from, to, resume, limit, bytes_max: LIST_PAGE_BYTES_MAX };
     let answer = call.service.past().diff(&context, read, op).await?;

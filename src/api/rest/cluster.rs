@@ -21,7 +21,7 @@ const REPLACE: Names = Names { allowed: &[&["name", "peer_url", "client_url", "w
 const REMOVE: Names = Names { allowed: &[&["force"], ALWAYS] };
 const LEADER: Names = Names { allowed: &[&["to"], ALWAYS] };
 
-/// Clusters have no names of their own yet.
+/// The name of every cluster. It is not configurable yet.
 pub(crate) const CLUSTER_NAME: &str = "tenure";
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -165,7 +165,8 @@ pub(crate) async fn replace(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-/// The command that starts an expected member. Its flags override the host's settings file, so it has as few as it can.
+/// Returns the command line that starts a newly added member. Flags override the host's settings file, so it uses as
+/// few as possible.
 fn write_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bool) -> String {
     let parse_address = |url: &str| url.split_once("://")?.1.parse::<SocketAddr>().ok();
     let port = member.peer_url.rsplit(':').next().unwrap_or_default();
@@ -220,7 +221,8 @@ fn answered(call: &mut Call, answer: crate::service::Answer<ClusterMember>) -> O
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-/// A member that `replaces` a voter takes that one's name and addresses, unless the request gives a name or a peer URL.
+/// Reads a new member from the request. A replacement inherits the old voter's name and addresses, unless the request
+/// gives a name or a peer URL.
 fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>, replaces: Option<&str>) -> Result<NewMember, Problem> {
     let missing = |name: &'static str| Problem::parameter(name, format!("`{name}` is missing"));
     let client_url = url(scalars, "client_url")?;
@@ -233,12 +235,12 @@ fn new_member(call: &Call, scalars: &mut Scalars<'_, '_>, replaces: Option<&str>
         (None, ..) => return Err(missing("name")),
         (_, None, _) => return Err(missing("peer_url")),
     };
-    // Random and never drawn twice, as the numbers of members that name themselves are.
+    // The id is random so that it is not reused, like the ids that members pick for themselves.
     let id = u64::try_from(call.state.entropy.positive_id()).unwrap_or(1) >> 10 | 1;
     Ok(NewMember { id, name, peer_url, client_url, to_vote: false })
 }
 
-/// `http://HOST:PORT`.
+/// Reads a URL of the form `http://HOST:PORT` or `https://HOST:PORT`.
 fn url(scalars: &mut Scalars<'_, '_>, name: &'static str) -> Result<Option<String>, Problem> {
     let Some(text) = scalars.text(name)? else { return Ok(None) };
     if !text.strip_prefix("http://").or_else(|| text.strip_prefix("https://")).is_some_and(is_host_and_port) {

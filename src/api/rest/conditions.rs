@@ -1,5 +1,5 @@
-//! Conditional requests: ETags are mod revisions in quotes; a condition on a write is a compare of the
-//! transaction that makes it, so that it holds at the moment of the write.
+//! Conditional requests. An ETag is a mod revision in quotes. A condition on a write becomes a compare in the write's
+//! transaction, so it is checked atomically with the write.
 
 use crate::api::call::Call;
 use crate::api::problem::Problem;
@@ -7,17 +7,17 @@ use crate::model::{Compare, CompareOp, CompareTarget, KeyRange, KeyValue, Revisi
 use bytes::Bytes;
 use hyper::header::{HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 
-/// `If-Match` or `If-None-Match`, as far as it can match anything here.
+/// The tags of `If-Match` or `If-None-Match` that could match an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Tags {
     Any,
-    /// Those tags of the list that are revisions. Weak ones count like the others: of one revision all answers say the
-    /// same, but for the time that is left.
+    /// The listed tags that are revisions. Weak tags count too, because responses for the same revision differ only in
+    /// the remaining TTL.
     Of(Vec<Revision>),
 }
 
 impl Tags {
-    /// For reads: whether one of them is this entry's.
+    /// Returns true if one of the tags matches this entry. Used for reads.
     pub(crate) fn hold(&self, kv: &KeyValue) -> bool {
         match self {
             Self::Any => true,
@@ -30,7 +30,7 @@ pub(crate) fn etag(revision: Revision) -> HeaderValue {
     tag(format!("\"{revision}\""))
 }
 
-/// For an answer that may be another one each time, though the entry is the same.
+/// Returns a weak ETag, for a response that can vary while the entry stays the same.
 pub(crate) fn weak_etag(revision: Revision) -> HeaderValue {
     tag(format!("W/\"{revision}\""))
 }
@@ -39,7 +39,7 @@ fn tag(text: String) -> HeaderValue {
     HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static("\"\""))
 }
 
-/// Reads leniently: what is no tag of ours (curl first sends `""`) matches nothing.
+/// Parses a list of tags leniently. A tag that is not ours matches nothing (curl first sends `""`).
 fn tags(text: &str) -> Tags {
     if text.trim() == "*" {
         return Tags::Any;
@@ -52,12 +52,12 @@ fn tags(text: &str) -> Tags {
     Tags::Of(text.split(',').filter_map(tag).collect())
 }
 
-/// `If-Match` or `If-None-Match` of a read.
+/// Parses `If-Match` or `If-None-Match` for a read.
 pub(crate) fn header_tags(call: &Call, name: &HeaderName) -> Result<Option<Tags>, Problem> {
     Ok(call.header_list(name)?.map(|text| tags(&text)))
 }
 
-/// What a write demands, and how to say so when it does not hold.
+/// A write's preconditions, with their original text for error messages.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) compares: Vec<Compare>,
@@ -65,7 +65,7 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    /// From `If-Match`, `If-None-Match` and `cas`; all that are given must hold.
+    /// Builds the conditions from `If-Match`, `If-None-Match` and `cas`. All that are given must hold.
     pub(crate) fn of_write(call: &Call, cas: Option<Revision>, key: &Bytes) -> Result<Self, Problem> {
         let mut conditions = Self::default();
         if let Some(text) = call.header_list(&IF_MATCH)? {
@@ -107,7 +107,7 @@ impl Conditions {
         self.asked.push(asked);
     }
 
-    /// `app/db is at revision 42, asked was If-Match: "12"`.
+    /// Describes the failed conditions, for example `app/db is at revision 42, asked was If-Match: "12"`.
     pub(crate) fn why_not(&self, key: &[u8], current: Option<&KeyValue>, failed_if: &[u32]) -> String {
         let key = String::from_utf8_lossy(key);
         let failed = failed_if.iter().filter_map(|at| self.asked.get(usize::try_from(*at).ok()?));
@@ -120,7 +120,7 @@ impl Conditions {
     }
 }
 
-/// On writes a condition must be one the store can decide: `*` (`None`) or one tag of ours.
+/// Parses a write's condition. The store can check only `*` (returned as `None`) or a single tag of ours.
 fn one(name: &HeaderName, text: &str) -> Result<Option<Revision>, Problem> {
     match tags(text) {
         Tags::Any => Ok(None),

@@ -42,7 +42,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-/// As the machine reads it: decimal int64, nothing around it.
+/// Parses a counter as the state machine does: a decimal int64 with nothing around it.
 fn parse(kv: &KeyValue) -> Option<i64> {
     let text = std::str::from_utf8(&kv.value).ok()?;
     text.parse().ok().filter(|_| !text.starts_with('+'))

@@ -1,6 +1,6 @@
-//! Cursors of listings: the revision of the first page, where the next one resumes, and which query
-//! they belong to. Opaque to clients; a cursor only says where to go on in a listing that its bearer
-//! may make anyhow, so its form is checked and nothing is signed.
+//! Pagination cursors. A cursor holds the first page's revision, the position to resume at, and a hash of its query. It
+//! is opaque to clients. It is validated but not signed, because it only marks a position in a listing that the client
+//! may request anyway.
 
 use super::keys::{from_base64url, to_base64url};
 use crate::api::problem::Problem;
@@ -13,7 +13,7 @@ const VERSION: u8 = 1;
 const FILTER_BYTES: usize = 8;
 const HEAD_BYTES: usize = 1 + 8 + FILTER_BYTES;
 
-/// The digest of what must not change between pages.
+/// A hash of the query parameters that must not change between pages.
 pub(crate) type FilterHash = [u8; FILTER_BYTES];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Cursor {
         to_base64url(&bytes)
     }
 
-    /// Refuses what we did not make, and what we made for another query.
+    /// Decodes a cursor. Refuses one that is malformed or belongs to another query.
     pub(crate) fn decode(text: &str, filter: FilterHash) -> Result<Self, Problem> {
         let bytes = from_base64url(text).ok_or_else(|| bad("this is not a cursor"))?;
         let (head, resume) = bytes.split_at_checked(HEAD_BYTES).ok_or_else(|| bad("the cursor is cut short"))?;

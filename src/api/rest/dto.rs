@@ -1,4 +1,4 @@
-//! Answers as JSON, in the field order of the contract.
+//! Writes JSON responses, with fields in the order of the API contract.
 
 use crate::api::json::Writer;
 use crate::env::moment;
@@ -23,7 +23,7 @@ pub(crate) fn entry(json: &mut Writer, kv: &KeyValue, values: Values) {
     entry_with_ttl(json, kv, values, None);
 }
 
-/// An entry with the TTL of its lease, where that is at hand.
+/// Writes an entry with its lease's TTL, if that is known.
 pub(crate) fn entry_with_ttl(json: &mut Writer, kv: &KeyValue, values: Values, ttl_ms: Option<u64>) {
     json.open();
     json.key(&kv.key);
@@ -44,7 +44,7 @@ pub(crate) fn entry_with_ttl(json: &mut Writer, kv: &KeyValue, values: Values, t
     json.close();
 }
 
-/// About how long entries are as JSON: longer texts would be moved to larger buffers again and again.
+/// Estimates the size of entries as JSON, so that the buffer does not have to grow repeatedly.
 pub(crate) fn room(items: &[KeyValue]) -> usize {
     items.iter().map(|kv| kv.key.len() + kv.value.len() + 128).sum()
 }
@@ -55,14 +55,14 @@ pub(crate) fn entry_bytes(kv: &KeyValue) -> Vec<u8> {
     json.into_bytes()
 }
 
-/// Lease ids are random 63-bit numbers, which JavaScript would round: hexadecimal text.
+/// Writes a lease id as hexadecimal text. Ids are random 63-bit numbers, which JavaScript would round.
 pub(crate) fn lease(json: &mut Writer, lease: LeaseId) {
     if lease != 0 {
         json.text("lease", &format!("{lease:016x}"));
     }
 }
 
-/// When, and by whom, as far as it is known.
+/// Writes the time and the author of a change, if they are known.
 pub(crate) fn stamp(json: &mut Writer, stamp: &Stamp) {
     if stamp.at_ms != 0 {
         json.text("at", &moment(stamp.at_ms));
@@ -76,7 +76,7 @@ pub(crate) fn stamp(json: &mut Writer, stamp: &Stamp) {
     }
 }
 
-/// Why a key is gone.
+/// Returns the API's name for the reason why a key was deleted.
 pub(crate) fn reason(reason: DeleteReason) -> &'static str {
     match reason {
         DeleteReason::Deleted => "deleted",
@@ -145,7 +145,7 @@ pub(crate) fn counter(json: &mut Writer, counter: &Counter<'_>) {
     json.close();
 }
 
-/// What is left of an answer that was too large to be kept for replays.
+/// Writes the short response to a replayed request whose full result was too large to keep.
 pub(crate) fn outcome_only(json: &mut Writer, key: Option<&[u8]>, revision: Revision) {
     json.open();
     if let Some(key) = key {

@@ -1,4 +1,5 @@
-//! `Tenure-Fence: name=token`: the claims that a write demands, to be checked where it is applied.
+//! Parses `Tenure-Fence: name=token`, which lists the claims that a write depends on. They are checked when the write
+//! is applied.
 
 use super::query::percent_decode;
 use crate::api::problem::Problem;
@@ -41,12 +42,12 @@ fn parse(text: &str) -> Result<Fence, Problem> {
     Ok(Fence { of: ClaimName::new(kind, checked_name(TENURE_FENCE, name)?), token })
 }
 
-/// A claim's token is the revision that began it.
+/// Checks that a number can be a fencing token, which is the revision that created the claim.
 pub(super) fn is_token(token: Revision) -> bool {
     (1..=REVISION_MAX).contains(&token)
 }
 
-/// A name of a lock, semaphore or election.
+/// Validates the name of a lock, semaphore or election.
 pub(crate) fn checked_name(parameter: &str, name: String) -> Result<String, Problem> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.chars().any(char::is_control) {
         let rule = format!("a name has 1 to {NAME_BYTES_MAX} bytes of UTF-8 and no control characters");

@@ -1,5 +1,5 @@
-//! Members of JSON bodies, strictly typed, with messages that say where; and scalars of POST actions,
-//! which may come by query or by body.
+//! Reads the fields of JSON bodies with strict types, and with errors that name the field's path. Also reads the scalar
+//! parameters of POST actions, which may come in the query or the body.
 
 use super::keys::{checked, from_base64};
 use super::query::{Query, choose, not_a_duration, parse_duration, unknown};
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// Windows programs begin text with a byte-order mark, which is no part of it.
+/// Strips the byte-order mark that Windows programs put at the start of text.
 pub(crate) fn unmarked(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
@@ -20,10 +20,10 @@ pub(crate) fn parse_body(body: &[u8]) -> Result<Node<'_>, Problem> {
     parse(unmarked(body)).map_err(|error| Problem::body(format!("the body is not acceptable JSON: {error}")))
 }
 
-/// An object's members, taken one by one; what is left over at the end is unknown.
+/// A JSON object whose fields are taken one by one. Any field left at the end is refused as unknown.
 #[derive(Debug)]
 pub(crate) struct Fields<'a> {
-    /// Where this object is, for messages: `then[0].put`, empty for the body itself.
+    /// The object's path for error messages, such as `then[0].put`. Empty for the body itself.
     place: String,
     members: Vec<(Cow<'a, str>, Node<'a>)>,
     taken: Vec<&'static str>,
@@ -45,7 +45,7 @@ impl<'a> Fields<'a> {
         Self { place: String::new(), members: Vec::new(), taken: Vec::new() }
     }
 
-    /// The path of a member, for messages.
+    /// Returns a field's path, for error messages.
     pub(crate) fn path(&self, name: &str) -> String {
         if self.place.is_empty() { name.to_owned() } else { format!("{}.{name}", self.place) }
     }
@@ -65,14 +65,14 @@ impl<'a> Fields<'a> {
         Some(self.members.swap_remove(at).1)
     }
 
-    /// Takes a member that is `null`.
+    /// Takes a field if it is `null`, and returns whether it was.
     pub(crate) fn take_null(&mut self, name: &str) -> bool {
         let before = self.members.len();
         self.members.retain(|(known, node)| known != name || !matches!(node.value, Value::Null));
         self.members.len() < before
     }
 
-    /// Everything has been taken.
+    /// Fails if a field has not been taken.
     pub(crate) fn finish(self) -> Result<(), Problem> {
         match self.members.first() {
             None => Ok(()),
@@ -126,7 +126,7 @@ impl<'a> Fields<'a> {
         duration.map(Some).ok_or_else(|| not_a_duration(&place))
     }
 
-    /// Text under `name`, or bytes as base64 under `base64_name`; never both.
+    /// Reads bytes given as text under `name` or as base64 under `base64_name`, but not both.
     pub(crate) fn bytes(&mut self, name: &'static str, base64_name: &'static str) -> Result<Option<Bytes>, Problem> {
         let encoded = self.text(base64_name)?;
         match (self.text(name)?, encoded) {
@@ -140,7 +140,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// `key` or `key_base64`, not empty and not too long.
+    /// Reads `key` or `key_base64`, and refuses a key that is empty or too long.
     pub(crate) fn key(&mut self) -> Result<Option<Bytes>, Problem> {
         self.bytes("key", "key_base64")?.map(checked).transpose()
     }
@@ -161,7 +161,7 @@ impl<'a> Fields<'a> {
         match (self.bytes("value", "value_base64")?, json) {
             (Some(_), Some(_)) => Err(self.wrong("value_json", "possible together with another form of the value")),
             (Some(value), None) => Ok(Some(GivenValue { value, is_json: false })),
-            // Exactly as written: nothing is rounded, sorted or escaped differently.
+            // Keep the original bytes, so that nothing is rounded, reordered or escaped differently.
             (None, Some(node)) => Ok(Some(GivenValue { value: Bytes::copy_from_slice(node.raw), is_json: true })),
             (None, None) => Ok(None),
         }
@@ -171,11 +171,12 @@ impl<'a> Fields<'a> {
 #[derive(Debug)]
 pub(crate) struct GivenValue {
     pub(crate) value: Bytes,
-    /// It was given as `value_json`.
+    /// The value was given as `value_json`.
     pub(crate) is_json: bool,
 }
 
-/// Scalars of a POST action: by query or as members of the JSON body. Given twice, they must agree.
+/// The scalar parameters of a POST action, from the query or the JSON body. A parameter given in both must have the
+/// same value.
 #[derive(Debug)]
 pub(crate) struct Scalars<'q, 'a> {
     query: &'q Query,
@@ -183,13 +184,13 @@ pub(crate) struct Scalars<'q, 'a> {
 }
 
 impl<'q, 'a> Scalars<'q, 'a> {
-    /// An empty body, or one that holds only what curl sends without asking, is no members.
+    /// Parses the body. An empty body has no fields.
     pub(crate) fn new(query: &'q Query, body: &'a [u8]) -> Result<Self, Problem> {
         let fields = if body.is_empty() { Fields::none() } else { Fields::of(parse_body(body)?, "")? };
         Ok(Self { query, fields })
     }
 
-    /// A member of the body that is read elsewhere.
+    /// Marks a body field as known without reading it, because it is read elsewhere.
     pub(crate) fn skip(&mut self, name: &'static str) {
         self.fields.take(name);
     }
@@ -205,13 +206,13 @@ impl<'q, 'a> Scalars<'q, 'a> {
         }
     }
 
-    /// Text, or in the body also base64 under its own name.
+    /// Reads bytes given as text, or in the body as base64 under `base64_name`.
     pub(crate) fn bytes(&mut self, name: &'static str, base64_name: &'static str) -> Result<Option<Bytes>, Problem> {
         let query = self.query.bytes(name).map(Bytes::copy_from_slice);
         agree(name, query, self.fields.bytes(name, base64_name)?)
     }
 
-    /// A revision, as a number too, or a time.
+    /// Reads a revision or a time. In the body, a revision may also be a JSON number.
     pub(crate) fn point(&mut self, name: &'static str) -> Result<Option<Point>, Problem> {
         let wrong = || not_a_point(name);
         let body = match self.fields.take(name).map(|node| node.value) {
@@ -235,7 +236,7 @@ impl<'q, 'a> Scalars<'q, 'a> {
         self.text(name)?.map(|text| choose(name, &text, choices)).transpose()
     }
 
-    /// False if it is not given.
+    /// Reads a boolean that defaults to false.
     pub(crate) fn flag(&mut self, name: &'static str) -> Result<bool, Problem> {
         Ok(self.maybe_flag(name)?.unwrap_or(false))
     }

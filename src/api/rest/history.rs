@@ -11,7 +11,7 @@ use crate::model::{Failure, HistoryItem, HistoryOp, HistoryPage, KeyValue, Revis
 use crate::service::{Answer, Consistency, Context, ReadOptions, Service};
 use hyper::StatusCode;
 
-/// Versions that are read before it is looked at how large they are.
+/// How many versions are read at a time, between checks of the page's size.
 const STEP: u64 = 16;
 
 const GET: Names = Names { allowed: &[&["limit", "before", "keys_only"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
@@ -34,7 +34,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, Some(answer.header), json)
 }
 
-/// A page that ends early where it is full: any number of versions may be as large as a value can be.
+/// Reads a page in steps and stops when it is full, because every version may hold a value of the maximum size.
 async fn read_page(
     service: &Service,
     context: &Context,
@@ -46,7 +46,7 @@ async fn read_page(
     let mut answer = service.kv().list_versions(context, read, step.clone()).await?;
     let Some(page) = &mut answer.body else { return Ok(answer) };
     end_where_full(page);
-    // What was before a revision stays as it is, so the rest needs no other look at the newest state.
+    // History before a revision does not change, so the remaining steps can be stale reads.
     let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
     while let Some(last) = page.items.last().filter(|_| page.more) {
         let left = limit.saturating_sub(page.items.len() as u64);
@@ -62,7 +62,7 @@ async fn read_page(
     Ok(answer)
 }
 
-/// Drops what is behind the version that fills the page.
+/// Truncates the page after the version that fills it.
 fn end_where_full(page: &mut HistoryPage) {
     let mut left = LIST_PAGE_BYTES_MAX;
     let full = page.items.iter().position(|item| {

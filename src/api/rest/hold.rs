@@ -1,8 +1,8 @@
-//! `POST /v1/leases/{id}/hold`: the server renews a lease for as long as the connection lives.
+//! `POST /v1/leases/{id}/hold`: the server renews a lease for as long as the connection is open.
 //!
-//! Invariants: the answer begins only after a first renewal; each line says what happened, and a last one
-//! why the stream ended; a client that goes away has its lease revoked unless it asked otherwise, but a
-//! member that shuts down revokes nothing: the client goes on elsewhere.
+//! Invariants: the response starts only after a first renewal. Each line reports an event, and the last one says why
+//! the stream ended. If the client disconnects, its lease is revoked unless it opted out. A member that shuts down
+//! revokes nothing, so the client can continue on another member.
 
 use super::fields::Scalars;
 use super::leases::id_in_path;
@@ -26,9 +26,9 @@ use std::time::Duration;
 
 const HOLD: Names = Names { allowed: &[&["revoke_on_disconnect", "every"], NAMESPACE, ALWAYS] };
 
-/// Between two lines at most, so that either end notices when the other is gone.
+/// The longest gap between two lines, so that each side notices when the other is gone.
 const HEARTBEAT: Duration = Duration::from_secs(5);
-/// After a renewal that failed for now.
+/// The delay before retrying a renewal that failed temporarily.
 const RETRY: Duration = Duration::from_millis(200);
 const EVERY_MIN: Duration = Duration::from_millis(100);
 const REVOKE: Duration = Duration::from_secs(10);
@@ -54,7 +54,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         }
         Some(every) => every,
     };
-    // A renewal that takes longer than this is begun anew.
+    // A renewal that takes longer than this is retried.
     context.timeout = every.max(Duration::from_secs(1));
     let admission = call.admit_answer(0)?;
     let clock = Arc::clone(&call.state.clock);
@@ -96,7 +96,7 @@ struct Held {
 }
 
 impl Held {
-    /// The next line; `None` after the last.
+    /// Returns the next line, or `None` after the last.
     async fn next(&mut self) -> Option<Bytes> {
         if self.ended {
             return None;

@@ -1,4 +1,4 @@
-//! `Idempotency-Key`: the client's name for a request, bound to what was asked by a fingerprint.
+//! `Idempotency-Key`: a client-chosen id for a request. A fingerprint binds it to the request's content.
 
 use super::fence::TENURE_FENCE;
 use super::query::Query;
@@ -21,14 +21,14 @@ pub(crate) fn mark(headers: &mut HeaderMap, replayed: bool) {
     }
 }
 
-/// The JSON answer of a write, with the mark of a replay.
+/// Builds the JSON response to a write, and sets `Idempotency-Replayed` if it is a replay.
 pub(crate) fn written(call: &mut Call, status: StatusCode, header: Header, replayed: bool, json: Writer) -> Outcome {
     let mut answered = call.json(status, Some(header), json)?;
     mark(answered.response.headers_mut(), replayed);
     Ok(answered)
 }
 
-/// The request's key and fingerprint, if it has a key.
+/// Returns the request's idempotency key and fingerprint, if it has a key.
 pub(crate) fn of(call: &Call, query: &Query, body: &[u8], caller: &Caller) -> Result<Option<Idempotency>, Problem> {
     let Some(key) = call.header_text(IDEMPOTENCY_KEY)? else { return Ok(None) };
     if key.is_empty() || key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
@@ -39,12 +39,12 @@ pub(crate) fn of(call: &Call, query: &Query, body: &[u8], caller: &Caller) -> Re
     let mut parts: Vec<&[u8]> = vec![
         call.parts.method.as_str().as_bytes(),
         call.parts.uri.path().as_bytes(),
-        // Conditions and the declared type are part of what is asked, though not of the body.
+        // Conditions and the content type are not in the body, but they change what the request means.
         header(IF_MATCH),
         header(IF_NONE_MATCH),
         header(CONTENT_TYPE),
     ];
-    // Only if there are any: requests without them keep the fingerprint that earlier releases gave them.
+    // Add fences only if there are any, so that other requests keep their fingerprint from earlier releases.
     let fences: Vec<&[u8]> = call.parts.headers.get_all(TENURE_FENCE).iter().map(HeaderValue::as_bytes).collect();
     if !fences.is_empty() {
         parts.push(b"fences");
@@ -62,7 +62,7 @@ pub(crate) fn of(call: &Call, query: &Query, body: &[u8], caller: &Caller) -> Re
     Ok(Some(Idempotency { key: key.to_owned(), fingerprint: fingerprint(&parts) }))
 }
 
-/// For operations that cannot promise it: better refused than ignored.
+/// Refuses an `Idempotency-Key` on an operation that cannot honour it, rather than ignoring it.
 pub(crate) fn refuse(call: &Call) -> Result<(), Problem> {
     match call.header_text(IDEMPOTENCY_KEY)? {
         None => Ok(()),
@@ -73,7 +73,7 @@ pub(crate) fn refuse(call: &Call) -> Result<(), Problem> {
     }
 }
 
-/// The first 16 bytes of SHA-256 over the parts, each with its length in front.
+/// Returns the first 16 bytes of the SHA-256 of the length-prefixed parts.
 fn fingerprint(parts: &[&[u8]]) -> [u8; 16] {
     let mut digest = Sha256::new();
     for part in parts {
@@ -94,7 +94,7 @@ mod tests {
         let parts: [&[u8]; 3] = [b"PUT", b"/v1/kv/a", b"1"];
         assert_eq!(fingerprint(&parts), fingerprint(&parts));
         assert_ne!(fingerprint(&parts), fingerprint(&[b"PUT", b"/v1/kv/a1", b""]));
-        // A record outlives an upgrade of its member: the digest is part of the stored format.
+        // Records survive upgrades, so the digest is part of the stored format.
         let hex: String = fingerprint(&[b"a"]).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "3b196fd4907bedf51c3090e9835f2f7c");
     }

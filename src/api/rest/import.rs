@@ -1,4 +1,4 @@
-//! `POST /v1/import`: NDJSON entries, read line by line and written in transactions of many.
+//! `POST /v1/import`: reads NDJSON entries line by line and writes them in batched transactions.
 
 use super::fields::{Fields, GivenValue, parse_body};
 use super::idempotency;
@@ -24,16 +24,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 const NAMES: Names = Names { allowed: &[&["on_conflict", "prefix"], WRITE, NAMESPACE, ALWAYS] };
-/// Entries of one transaction. One less than the limit of operations: what is nested in a transaction may
-/// use what it leaves of the limit, and skipping nests.
+/// The most entries per transaction. It is one less than the operation limit, because `on_conflict=skip` nests
+/// transactions, and a nested one gets only what its parent leaves of the limit.
 const BATCH_ENTRIES: usize = TXN_OPS_MAX - 1;
-/// Keys and values of one transaction; what is longer goes alone, so that it is no larger than a put of it.
+/// The most key and value bytes per transaction. A larger entry is sent alone, so that its transaction is no larger
+/// than a plain put.
 const BATCH_BYTES: usize = 256 << 10;
-/// What one byte of a value can become in a line: `\u0000`.
+/// The most bytes that one byte of a value takes when escaped: `\u0000`.
 const ESCAPED_BYTES_MAX: usize = 6;
-/// What an entry may have besides its value: names, numbers, key and content type.
+/// The allowance for an entry's other contents: field names, numbers, key and content type.
 const BESIDE_VALUE_BYTES: usize = 8 << 10;
-/// Admitted for an import of ordinary lines; a longer one takes more, or is refused (`throttled`).
+/// The initial share of the byte budget, enough for ordinary lines. A longer line reserves more, or is refused as
+/// `throttled`.
 const ROOM_BYTES: usize = 2 * BATCH_BYTES;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +70,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
             json.close();
             call.json(StatusCode::OK, done.header, json)
         }
-        // Earlier batches stand: the problem says how far it came.
+        // Earlier batches stay committed, so the problem reports how far the import got.
         Err(problem) => {
             reader.discard(call).await;
             let problem = problem.count("imported", done.imported).count("skipped", done.skipped);
@@ -93,7 +95,7 @@ impl Done {
     }
 }
 
-/// Puts that go into one transaction, each with its line.
+/// The puts of one transaction, each with its line number.
 #[derive(Default)]
 struct Batch {
     puts: Vec<(u64, PutOp)>,
@@ -107,13 +109,13 @@ struct Import {
     context: Context,
     done: Done,
     batch: Batch,
-    /// How many bytes are admitted.
+    /// The bytes currently reserved in the byte budget.
     room: usize,
 }
 
 impl Import {
     async fn run(&mut self, call: &mut Call, reader: &mut Reader) -> Result<(), Problem> {
-        // Each byte of the longest value may be escaped: so an export of an earlier release writes it.
+        // Allow for the largest value with every byte escaped, as exports of earlier releases write it.
         let line_max = call.state.options.request_bytes_max.saturating_add(BESIDE_VALUE_BYTES);
         let line_max = line_max.saturating_mul(ESCAPED_BYTES_MAX);
         let mut lines = Lines::default();
@@ -126,7 +128,7 @@ impl Import {
             if lines.pending() > line_max {
                 return Err(too_large("line", None, line_max).count("line", number + 1));
             }
-            // A line is held as it came and as it is read.
+            // A line is in memory twice, raw and parsed.
             self.make_room(call, 2 * lines.pending() + self.batch.bytes)?;
             match reader.next(call).await? {
                 Some(chunk) => lines.push(&chunk),
@@ -138,11 +140,12 @@ impl Import {
         self.flush(call, reader).await
     }
 
-    /// Grows twofold, so that a line of many chunks asks a few times only.
+    /// Grows the reservation to hold `bytes`. It at least doubles, so that a long line needs only a few reservations.
     fn make_room(&mut self, call: &mut Call, bytes: usize) -> Result<(), Problem> {
         if bytes > self.room {
             self.room = bytes.max(2 * self.room);
-            // Given back first: who holds a part can never have all, which is what the longest line may need.
+            // Release the old share first. The longest line may need the whole budget, which cannot be reserved while
+            // part of it is held.
             call.admission = None;
             call.admission = Some(admit(&call.service, self.room)?);
         }
@@ -159,7 +162,7 @@ impl Import {
         put.lease = match (lease, ttl_ms) {
             (Some(lease), _) if service.lease().is_shared(lease) => LeaseChoice::Attach(lease),
             (_, Some(ttl_ms)) => LeaseChoice::Implicit { id: service.lease().new_id(), ttl_ms },
-            // Without its lease an entry that was to vanish would stay for ever.
+            // Without its lease, an entry that was meant to expire would stay forever.
             (Some(lease), None) => {
                 return Err(Problem::from(Failure::from(Rejection::LeaseNotFound(lease))).count("line", number));
             }
@@ -171,7 +174,7 @@ impl Import {
         }
         let bytes = put.key.len() + put.value.len();
         let full = self.batch.puts.len() == BATCH_ENTRIES || self.batch.bytes + bytes > BATCH_BYTES;
-        // A transaction writes a key once; a later line for it goes into the next one.
+        // A transaction can write a key only once, so a repeated key starts a new batch.
         if full || self.batch.keys.contains(&put.key) {
             self.flush(call, reader).await?;
         }
@@ -233,7 +236,7 @@ fn missing(key: &Bytes) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::Version(0) }
 }
 
-/// A line: what to put, and which lease the entry had.
+/// A parsed line: the put, and the lease that the exported entry had.
 #[derive(Debug)]
 struct Entry {
     put: PutOp,
@@ -241,10 +244,10 @@ struct Entry {
     ttl_ms: Option<u64>,
 }
 
-/// An `Entry` as a listing writes it. What the store assigns anew is read over.
+/// Parses an `Entry` as a listing writes it. Ignores the revisions and the version, which the store assigns again.
 fn entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
     let mut fields = Fields::of(parse_body(line)?, "")?;
-    // Its members have the same names as ours, in another order.
+    // Detect etcdctl's output, which has the same field names as ours in a different order.
     if fields.names().take(2).eq(["key", "create_revision"]) {
         let hint = "`tenure import --from-etcd URL` copies an etcd, and `jq -c '{key: (.key | @base64d), value: (.value | @base64d)}'` makes lines as they are expected here";
         return Err(Problem::body(format!("this is a line of etcdctl's, with key and value in base64: {hint}")));
@@ -266,11 +269,11 @@ fn entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
     Ok(Entry { put, lease, ttl_ms })
 }
 
-/// Cuts chunks into lines.
+/// Splits chunks into lines.
 #[derive(Default)]
 struct Lines {
     buffer: BytesMut,
-    /// How far there is no newline.
+    /// How many bytes of `buffer` are known to contain no newline.
     searched: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Keys from paths: bytes, whatever they are, exactly as the raw URI holds them.
+//! Decodes keys from URL paths. A key can be any bytes, and is taken from the raw URI without normalization.
 
 use super::query::{Query, percent_decode};
 use crate::api::problem::Problem;
@@ -11,13 +11,13 @@ use bytes::Bytes;
 
 const LENIENT: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-/// With or without padding: shells tend to strip it, libraries tend to add it.
+/// Accepts input with or without padding, because shells tend to strip it and libraries tend to add it.
 const BASE64URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, LENIENT);
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, LENIENT);
 
 pub(crate) const KEY_ENCODING: &[&str] = &["key_encoding"];
 
-/// The key behind the route's fixed part.
+/// Decodes the key that follows the route's fixed part.
 pub(crate) fn from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
     let is_base64 = is_base64(query, "key_encoding")?;
     let key = if raw.contains('%') {
@@ -37,7 +37,7 @@ fn is_base64(query: &Query, parameter: &str) -> Result<bool, Problem> {
     Ok(query.choice(parameter, &[("percent", false), ("base64url", true)])?.unwrap_or(false))
 }
 
-/// Decodes a name from one segment of a path, as `name_encoding` in the raw query says.
+/// Decodes a name from one path segment, using the `name_encoding` in the raw query.
 pub(crate) fn decode_name(segment: &str, raw_query: Option<&str>, parameter: &str) -> Result<String, Problem> {
     let bytes = percent_decode(segment);
     let (bytes, encoding) = if is_base64(&Query::parse_one(raw_query, "name_encoding")?, "name_encoding")? {
@@ -59,7 +59,7 @@ pub(crate) fn checked(key: Bytes) -> Result<Bytes, Problem> {
     Ok(key)
 }
 
-/// A `…_base64` member's bytes.
+/// Decodes the value of a `…_base64` field.
 pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text).ok()
 }

@@ -1,4 +1,4 @@
-//! One key: `/v1/kv/{key}`.
+//! Operations on a single key: `/v1/kv/{key}`.
 
 use super::conditions::{Conditions, Tags, etag, header_tags, weak_etag};
 use super::fields::unmarked;
@@ -28,12 +28,12 @@ use std::mem;
 use std::time::Duration;
 
 const TENURE_CREATE_REVISION: HeaderName = HeaderName::from_static("tenure-create-revision");
-/// As of which an older state was read.
+/// The revision that a historical read was served at.
 const TENURE_READ_REVISION: HeaderName = HeaderName::from_static("tenure-read-revision");
 const TENURE_VERSION: HeaderName = HeaderName::from_static("tenure-version");
 const TENURE_LEASE: HeaderName = HeaderName::from_static("tenure-lease");
 pub(super) const TENURE_WAIT_MS: HeaderName = HeaderName::from_static("tenure-wait-ms");
-/// The header of RFC 5789.
+/// Defined by RFC 5789.
 const ACCEPT_PATCH: HeaderName = HeaderName::from_static("accept-patch");
 const MERGE_PATCH: &str = "application/merge-patch+json";
 const TENURE_TTL_MS: HeaderName = HeaderName::from_static("tenure-ttl-ms");
@@ -102,7 +102,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         headers.insert(TENURE_READ_REVISION, revision.into());
     }
     if let Some(ttl_ms) = ttl_ms {
-        // What is left of the time is in the entry: it says something else each time.
+        // The JSON body includes the remaining TTL, which keeps changing, so the ETag is weak.
         if format == Format::Json {
             headers.insert(ETAG, weak_etag(kv.mod_revision));
         }
@@ -139,7 +139,8 @@ async fn wait_for_change(
     }
 }
 
-/// The stored bytes, taken out, as the stored type: a stored page must not run as one of this origin.
+/// Responds with the raw value, moved out of `kv`, and its stored content type. The sandbox policy keeps a stored web
+/// page from running with this origin.
 fn raw(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome {
     let admission = call.admit_answer(kv.value.len())?;
     let declared = kv.content_type.as_deref().and_then(|declared| HeaderValue::try_from(declared).ok());
@@ -176,7 +177,7 @@ fn describe(headers: &mut HeaderMap, kv: &KeyValue) {
     }
 }
 
-/// The declared type: what curl sends by itself with `-d` is no declaration.
+/// Returns the content type to store. The default of `curl -d` counts as no type.
 fn declared_type(call: &Call) -> Result<Option<String>, Problem> {
     match call.header_text(CONTENT_TYPE.as_str())? {
         None | Some("" | "application/x-www-form-urlencoded") => Ok(None),
@@ -234,7 +235,7 @@ struct Write {
 }
 
 impl Write {
-    /// Everything that can be refused before the body is read.
+    /// Runs every check that does not need the body.
     fn prepare(call: &Call, query: &Query, key: Bytes) -> Result<Self, Problem> {
         let conditions = Conditions::of_write(call, query.revision("cas")?, &key)?;
         Ok(Self { context: call.context(query)?, prev_kv: query.flag("prev")?, conditions, key })
@@ -242,7 +243,7 @@ impl Write {
 
     async fn run(mut self, call: &mut Call, op: Op, idempotency: Option<crate::model::Idempotency>) -> Outcome {
         let compares = std::mem::take(&mut self.conditions.compares);
-        // When the condition fails, the answer carries what is there instead.
+        // If the condition fails, read the current entry for the error response.
         let failure = match compares.is_empty() {
             true => Vec::new(),
             false => vec![Op::Range(RangeOp::newest(KeyRange::key(self.key.clone())))],
@@ -311,7 +312,8 @@ impl Write {
     }
 }
 
-/// The machine answered something else than it was asked: a fault of ours, after the write.
+/// Reports that the state machine returned the wrong kind of reply. That is a bug on our side, and the write has
+/// already happened.
 pub(super) fn foreign(what: &str) -> Problem {
     tracing::error!(what, "the machine answered another question");
     Failure::from(Fault::Invariant(format!("{what} was answered"))).into()

@@ -1,4 +1,4 @@
-//! Leases, which are sessions: `/v1/leases`. `hold` is in a file of its own.
+//! Leases, which serve as sessions: `/v1/leases`. `hold` has its own module.
 
 use super::fields::{Fields, Scalars, parse_body};
 use super::list::link_next;
@@ -22,13 +22,13 @@ const LIST: Names = Names { allowed: &[&["prefix", "limit", "cursor"], READ, NAM
 const GET: Names = Names { allowed: &[&["keys"], READ, NAMESPACE, ALWAYS] };
 const REVOKE: Names = Names { allowed: &[WRITE, NAMESPACE, ALWAYS] };
 
-/// The id in the path: what stands between the route's fixed part and the next slash.
+/// Parses the lease id between the route's fixed part and the next slash.
 pub(super) fn id_in_path(call: &Call) -> Result<LeaseId, Problem> {
     let text = call.raw_key().split('/').next().unwrap_or_default();
     lease_id("id", text)
 }
 
-/// Everything a client can say of a new lease.
+/// Reads the parameters of a new lease.
 fn grant_of(scalars: &mut Scalars<'_, '_>, body: &[u8]) -> Result<LeaseGrant, Problem> {
     let ttl = scalars.duration("ttl")?.ok_or_else(|| {
         Problem::parameter("ttl", "`ttl` is missing").hint("for example curl -X POST '…/v1/leases?ttl=15s'")
@@ -46,7 +46,7 @@ fn grant_of(scalars: &mut Scalars<'_, '_>, body: &[u8]) -> Result<LeaseGrant, Pr
     Ok(LeaseGrant { id, ttl_ms: ttl_ms("ttl", ttl)?, label: LeaseLabel { name, metadata } })
 }
 
-/// The object `metadata` of the body, as it is written there.
+/// Returns the body's `metadata` object as its original bytes.
 pub(super) fn metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
     if body.is_empty() {
         return Ok(None);

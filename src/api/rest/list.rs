@@ -1,4 +1,4 @@
-//! Many keys: `/v1/kv`, by page as JSON or whole as NDJSON, and range deletes.
+//! Operations on key ranges at `/v1/kv`: paged JSON listings, streamed NDJSON listings and range deletes.
 
 use super::cursor::{Cursor, FilterHash, filter_hash};
 use super::dto::{self, Values};
@@ -26,9 +26,9 @@ use std::io;
 use std::sync::Arc;
 
 const TENURE_COUNT: HeaderName = HeaderName::from_static("tenure-count");
-/// Entries per page of a stream: enough to be cheap, few enough to be answered soon.
+/// Entries per page of a stream: large enough to be efficient, small enough to be served quickly.
 const STREAM_PAGE: u64 = 1000;
-/// What a stream of several pages may hold at least, however small the first of them is.
+/// The minimum share of the byte budget for a stream of several pages, however small its first page is.
 const STREAM_BYTES_MIN: usize = 256 << 10;
 
 const GET: Names = Names {
@@ -42,7 +42,7 @@ const GET: Names = Names {
 };
 const DELETE: Names = Names { allowed: &[&["prefix", "start", "end", "all", "dry_run", "prev"], NAMESPACE, ALWAYS] };
 
-/// `start` and `end`, both or neither.
+/// Reads `start` and `end`, which must be given together.
 pub(super) fn span(query: &Query) -> Result<Option<KeyRange>, Problem> {
     match (query.bytes("start"), query.bytes("end")) {
         (None, None) => Ok(None),
@@ -63,7 +63,7 @@ pub(super) fn range(query: &Query) -> Result<KeyRange, Problem> {
     }
 }
 
-/// A listing as asked for, and the digest of what its cursors belong to.
+/// A parsed listing request, with the hash that ties cursors to it.
 struct Listing {
     op: ListOp,
     filter: FilterHash,
@@ -112,7 +112,7 @@ impl Listing {
         Ok(listing)
     }
 
-    /// Finds the revisions that are named by times; a page that goes on has the first one's.
+    /// Resolves times in the query to revisions. Later pages keep the first page's revision.
     async fn locate(
         &mut self,
         call: &Call,
@@ -169,12 +169,12 @@ fn numbered(point: Option<Point>) -> Option<Revision> {
     if let Some(Point::Revision(revision)) = point { Some(revision) } else { None }
 }
 
-/// What must not change between pages; how much a page holds may.
+/// Hashes the parameters that must not change between pages. The page size may change.
 fn filter(query: &Query) -> FilterHash {
     let kept = ["prefix", "start", "end", "delimiter", "modified_after", "order"];
     let parts = kept.iter().flat_map(|name| {
         let value = query.bytes(name);
-        // Absent and empty are told apart.
+        // Distinguish an absent parameter from an empty one.
         [if value.is_some() { name.as_bytes() } else { b"" }, value.unwrap_or_default()]
     });
     filter_hash(parts)
@@ -213,7 +213,7 @@ fn write(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, se
         if op.delimiter.is_some() {
             json.name("prefixes");
             json.open_list();
-            // A prefix that is no text cannot be a string; its keys are found by listing without delimiter.
+            // A prefix that is not UTF-8 cannot be shown exactly. List without a delimiter to find its keys.
             page.prefixes.iter().for_each(|prefix| json.item_text(&String::from_utf8_lossy(prefix)));
             json.close_list();
         }
@@ -230,14 +230,14 @@ fn write(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, se
     json.close();
 }
 
-/// Says in an answer's head where its next page is, if there is one.
+/// Adds a `Link` header for the next page, if there is one.
 pub(super) fn link_next(call: &Call, next: Option<&str>, answered: &mut Answered) {
     if let Some(link) = next.and_then(|next| HeaderValue::try_from(link(call, next)).ok()) {
         answered.response.headers_mut().insert(LINK, link);
     }
 }
 
-/// The same query with the next page's cursor.
+/// Returns the `Link` value: the same query with the next page's cursor.
 fn link(call: &Call, cursor: &str) -> String {
     let mut link = format!("<{}?", call.parts.uri.path());
     for part in call.parts.uri.query().unwrap_or_default().split('&') {
@@ -249,7 +249,7 @@ fn link(call: &Call, cursor: &str) -> String {
     link + "cursor=" + cursor + ">; rel=\"next\""
 }
 
-/// The whole range at one revision, a page at a time, as fast as the client takes it.
+/// Streams the whole range at one revision, a page at a time, as fast as the client reads.
 async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: Listing) -> Outcome {
     let mut op = listing.op;
     op.limit = STREAM_PAGE.min(listing.limit.unwrap_or(u64::MAX));
@@ -264,7 +264,7 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
     let header = answer.header.clone();
     op.revision = answer.body.revision;
     let first = lines(&call.service, &answer.body, op.keys_only);
-    // The first page's share stands for every later one: only one is held at a time, and none is larger.
+    // The first page's share of the budget covers every later page: only one is held at a time, and none is larger.
     let share = if answer.body.next.is_some() { first.len().max(STREAM_BYTES_MIN) } else { first.len() };
     let admission = Arc::new(call.admit_answer(share)?);
     op.bytes_max = share.min(LIST_PAGE_BYTES_MAX);
@@ -294,13 +294,13 @@ fn lines(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
     json.into_bytes().into()
 }
 
-/// The rest of a streamed listing.
+/// The remaining pages of a streamed listing.
 struct Pages {
     service: Service,
     context: Context,
     read: ReadOptions,
     op: ListOp,
-    /// Entries still wanted.
+    /// How many more entries the request's `limit` allows.
     left: Option<u64>,
     resume: Option<Bytes>,
     first: Option<Bytes>,
@@ -342,7 +342,7 @@ impl Pages {
         }
     }
 
-    /// The head is long sent: a problem is the last line instead, and no page follows it.
+    /// Formats a failure as the stream's last line, because the status code has already been sent.
     fn problem_line(&self, failure: Failure) -> Bytes {
         let revision = Some(self.service.header().revision);
         let around = Around { mutates: false, revision, request_id: &self.request_id, pretty: false };
@@ -378,7 +378,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-/// Exactly one way to say what is deleted, and none by which nothing said means everything.
+/// Reads the range to delete. It must be given in exactly one way, and omitting it never means all keys.
 fn delete_range(query: &Query) -> Result<KeyRange, Problem> {
     let prefix = query.bytes("prefix");
     let span = span(query)?;
@@ -393,7 +393,7 @@ fn delete_range(query: &Query) -> Result<KeyRange, Problem> {
     }
 }
 
-/// Counts the keys instead of trying to delete them, which costs far less.
+/// Counts the keys for a dry run, which costs far less than simulating the delete.
 async fn dry_run(call: &mut Call, context: &Context, range: KeyRange, prev_kv: bool) -> Outcome {
     let delete = Txn { success: vec![Op::Delete { range: range.clone(), prev_kv }], ..Txn::default() };
     let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(Command::Txn(delete)) };

@@ -1,4 +1,4 @@
-//! This member: status, hash, settings, log level, snapshot; and compaction and restore.
+//! Maintenance endpoints: this member's status, hash, settings, log level and snapshot, plus compaction and restore.
 
 use super::cluster::CLUSTER_NAME;
 use super::fields::Scalars;
@@ -28,7 +28,7 @@ const HASH: Names = Names { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: Names = Names { allowed: &[&["level", "for"], ALWAYS] };
 const LEVELS: [(&str, &str); 5] =
     [("error", "error"), ("warn", "warn"), ("info", "info"), ("debug", "debug"), ("trace", "trace")];
-/// A raised log level is meant for a look, not for ever.
+/// The longest time for a temporary log level, which is meant for brief debugging.
 const LOG_LEVEL_FOR_MAX: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) async fn compact(call: &mut Call) -> Outcome {
@@ -62,7 +62,7 @@ pub(crate) async fn status(call: &mut Call) -> Outcome {
     call.query(&IN_NAMESPACE)?;
     call.accepts(&["application/json"])?;
     let status = call.service.health().status();
-    // What was seen before a disk came to stand still says nothing of now.
+    // Omit disk space while the disk is stalled, because the last measurement may be out of date.
     let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
     let mut json = Writer::with_capacity(1024);
     json.open();
@@ -135,7 +135,7 @@ pub(crate) async fn hash(call: &mut Call) -> Outcome {
     call.accepts(&["application/json"])?;
     let context = call.context(&query)?;
     let answer = call.service.kv().hash_state(&context, query.revision("revision")?).await?;
-    // It is of this member by its nature; how old that is belongs to stale reads.
+    // A hash always describes this member's own state, so staleness does not apply.
     let header = Header { staleness_ms: None, ..answer.header };
     let mut json = Writer::with_capacity(160);
     json.open();
@@ -187,8 +187,7 @@ pub(crate) async fn log_level(call: &mut Call) -> Outcome {
     call.json(StatusCode::OK, None, json)
 }
 
-/// The whole store, put in the place of the present one. The parameter keeps a slip from doing that to the
-/// wrong cluster.
+/// Replaces the whole store with an uploaded snapshot. `confirm` guards against restoring into the wrong cluster.
 pub(crate) async fn restore(call: &mut Call) -> Outcome {
     let query = call.query(&RESTORE)?;
     super::idempotency::refuse(call)?;
@@ -254,7 +253,7 @@ pub(crate) async fn snapshot(call: &mut Call) -> Outcome {
     let chunks = unfold((answer.body.chunks, stopping), |(mut chunks, stopping)| async move {
         let chunk = match stopping.run_until_cancelled(chunks.recv()).await {
             Some(chunk) => chunk?.map_err(|fault| io::Error::other(fault.to_string())),
-            // Ending quietly would look like a whole snapshot until its digest is checked.
+            // Fail the stream. If it ended cleanly, the snapshot would look complete until its digest is checked.
             None => Err(io::Error::other("this member is shutting down")),
         };
         Some((chunk, (chunks, stopping)))

@@ -1,9 +1,9 @@
-//! What may be declared as a value's type: RFC 9110's `type/subtype`, with parameters. It is served
-//! again as the header it came from, so that anything else would break whoever reads it.
+//! Validates a value's content type: RFC 9110's `type/subtype`, with parameters. The type is served back as
+//! `Content-Type`, so an invalid one would break readers.
 
 use crate::model::limits::CONTENT_TYPE_BYTES_MAX;
 
-/// For messages: what is accepted.
+/// Describes a valid content type, for error messages.
 pub(super) const EXPECTED: &str = "a media type such as `text/plain; charset=utf-8`, at most 256 bytes";
 
 pub(super) fn is_media_type(text: &str) -> bool {
@@ -19,7 +19,7 @@ fn media_type(text: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// `name=value` or nothing at all, as between two semicolons.
+/// Skips one `name=value` parameter, or an empty one as between two semicolons, and returns the rest.
 fn parameter(text: &[u8]) -> Option<&[u8]> {
     let Some(rest) = token(text) else { return Some(text).filter(|text| text.is_empty() || text[0] == b';') };
     let rest = rest.strip_prefix(b"=")?;
@@ -46,7 +46,7 @@ fn blanks(text: &[u8]) -> &[u8] {
     &text[end..]
 }
 
-/// What follows a token of at least one character.
+/// Skips a token of at least one character and returns the rest.
 fn token(text: &[u8]) -> Option<&[u8]> {
     let in_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte);
     let end = text.iter().position(|byte| !in_token(byte)).unwrap_or(text.len());

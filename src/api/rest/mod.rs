@@ -1,5 +1,5 @@
-//! `/v1`: the REST API. One file per group of operations, over the decoders and encoders they share:
-//! `query`, `keys`, `fields` and `conditions` read requests; `dto` writes answers.
+//! The REST API under `/v1`, with one module per group of operations. They share `query`, `keys`, `fields` and
+//! `conditions` to read requests, and `dto` to write responses.
 
 pub(crate) mod accounts;
 pub(crate) mod auth;

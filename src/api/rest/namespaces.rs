@@ -1,4 +1,4 @@
-//! `/v1/namespaces`: which there are, what each has, and what it may have.
+//! `/v1/namespaces`: namespaces, their usage and their limits.
 
 use super::accounts::{change, deleted, list, located, maybe_text, members, missing, one, strings, texts};
 use super::fields::Fields;
@@ -15,7 +15,7 @@ use std::time::Duration;
 const READS: Names = Names { allowed: &[READ, ALWAYS] };
 const DELETE: Names = Names { allowed: &[&["confirm"], WRITE, ALWAYS] };
 
-/// What a request says of limits: what it does not name stays.
+/// The settings that a request changes. `None` leaves a setting as it is.
 #[derive(Debug, Default)]
 struct Wanted {
     bytes: Option<u64>,
@@ -56,7 +56,7 @@ impl Wanted {
     }
 }
 
-/// `None`: it is not given; `null` takes a limit away.
+/// Reads a limit. Returns `None` if the field is absent, and `Some(None)` for `null`, which removes the limit.
 fn limit<'a>(
     fields: &mut Fields<'a>,
     name: &'static str,
@@ -72,7 +72,7 @@ fn limit<'a>(
     }
 }
 
-/// As it is given: in the largest unit that it is a whole number of.
+/// Formats a duration in the largest unit that divides it evenly.
 fn duration(ms: u64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     let whole = units.into_iter().find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms));

@@ -1,6 +1,6 @@
 //! Signing in with the identity provider: `/v1/auth/oidc`.
 //!
-//! Invariant: a token is handed out only if it counts in the namespace that the request names.
+//! Invariant: a token is returned only if it is valid in the namespace that the request names.
 
 use super::accounts::members;
 use super::auth::set_cookie;
@@ -16,7 +16,7 @@ use crate::service::audit::Came;
 use crate::service::auth::jwt::device::{Challenge, Progress};
 use hyper::StatusCode;
 
-/// The default of RFC 8628.
+/// The default polling interval of RFC 8628.
 const INTERVAL_S: u64 = 5;
 
 pub(crate) async fn post(call: &mut Call) -> Outcome {
@@ -47,7 +47,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
 }
 
 fn answer_unfinished(call: &mut Call, state: &str, challenge: Option<Challenge>) -> Outcome {
-    // The audit log gets a line for the log-in, and none for each poll.
+    // The audit log gets one line for the login, not one for each poll.
     call.trail.iter().for_each(|trail| trail.is_told_in_parts());
     let mut json = Writer::with_capacity(256);
     json.open();

@@ -1,18 +1,18 @@
-//! Query strings, strictly: every operation declares its names; an unknown one is refused with a
-//! suggestion, a repeated one too, and a value that does not fit names its parameter.
+//! Strict parsing of query strings. Every operation declares its parameters. An unknown one is refused with a
+//! suggestion, a repeated one is refused, and the error for an invalid value names its parameter.
 
 use crate::api::problem::Problem;
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
 use std::time::Duration;
 
-/// The names of one operation.
+/// The parameter names that one operation accepts.
 #[derive(Debug)]
 pub(crate) struct Names {
     pub(crate) allowed: &'static [&'static [&'static str]],
 }
 
-/// The namespace that a query names, before it is known which parameters belong there.
+/// Extracts `ns` from a raw query, before the operation's other parameters are known.
 pub(crate) fn namespace(raw: Option<&str>) -> Result<Option<String>, Problem> {
     for part in raw.unwrap_or_default().split('&') {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -27,7 +27,7 @@ pub(crate) fn namespace(raw: Option<&str>) -> Result<Option<String>, Problem> {
 
 #[derive(Debug, Default)]
 pub(crate) struct Query {
-    /// `None` is a bare name, without `=`.
+    /// Names and decoded values. The value is `None` for a bare name without `=`.
     pairs: Vec<(String, Option<Vec<u8>>)>,
 }
 
@@ -87,12 +87,12 @@ impl Query {
         self.find(name).is_some()
     }
 
-    /// The value's bytes; those of a bare name are empty.
+    /// Returns a parameter's value, which is empty for a bare name.
     pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.find(name).map(|value| value.as_deref().unwrap_or_default())
     }
 
-    /// Every value of a name that may be repeated, in the order given.
+    /// Returns every value of a repeatable parameter, in order.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         let named = self.pairs.iter().filter(move |(known, _)| known == name);
         named.map(|(_, value)| value.as_deref().unwrap_or_default())
@@ -104,7 +104,7 @@ impl Query {
         text.map(Some).map_err(|_| Problem::parameter(name, format!("`{name}` is not UTF-8")))
     }
 
-    /// True if given bare or as `true`; false if absent or `false`.
+    /// Returns true for a bare name or `true`, and false for an absent one or `false`.
     pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
         Ok(self.maybe_flag(name)?.unwrap_or(false))
     }
@@ -114,7 +114,7 @@ impl Query {
             None => Ok(None),
             Some(None) => Ok(Some(true)),
             Some(Some(value)) => match &value[..] {
-                // As libraries write a parameter without a value.
+                // Libraries write a parameter without a value as `name=`.
                 b"true" | b"" => Ok(Some(true)),
                 b"false" => Ok(Some(false)),
                 _ => Err(Problem::parameter(name, format!("`{name}` is `true` or `false`"))),
@@ -137,7 +137,7 @@ impl Query {
         }
     }
 
-    /// A count of at least 1.
+    /// Reads an integer that must be at least 1.
     pub(crate) fn count(&self, name: &str) -> Result<Option<u64>, Problem> {
         let Some(value) = self.int(name)? else { return Ok(None) };
         let count = u64::try_from(value).ok().filter(|count| *count > 0);
@@ -154,7 +154,8 @@ impl Query {
         choose(name, text, choices).map(Some)
     }
 
-    /// Name and value pairs that say the same in any order; not those that only concern the way of answering.
+    /// Returns the parameters in sorted order, without `timeout` and `pretty`, which do not change what a request
+    /// means.
     pub(crate) fn canonical(&self) -> Vec<(&str, &[u8])> {
         let mut pairs: Vec<(&str, &[u8])> = self
             .pairs
@@ -181,7 +182,7 @@ pub(crate) fn choose<T: Copy>(name: &str, text: &str, choices: &[(&str, T)]) -> 
     }
 }
 
-/// The refusal of an unknown name, with the nearest known one if it is near.
+/// Builds the error for an unknown name, and suggests a known name if one is close.
 pub(crate) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
     if name == "ns" {
         let problem = "`ns` is not known here: a request for keys, leases or claims has one, in its query";
@@ -195,7 +196,7 @@ pub(crate) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> P
 }
 
 fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    // A hostile name must not cost the square of its length.
+    // Edit distance is quadratic, so skip very long names.
     if name.len() > 64 {
         return None;
     }
@@ -207,7 +208,7 @@ fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a s
         .map(|(_, candidate)| candidate)
 }
 
-/// Optimal string alignment: insertions, deletions, substitutions and swaps of neighbours.
+/// Returns the edit distance (optimal string alignment): insertions, deletions, substitutions and adjacent swaps.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![vec![0; b.len() + 1]; a.len() + 1];
@@ -230,10 +231,10 @@ fn distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
-/// Digits of one number in a duration: enough for 30 years in seconds.
+/// The most digits of a number in a duration. That is enough for 30 years in seconds.
 const DURATION_DIGITS_MAX: usize = 9;
 
-/// `500ms`, `30s`, `5m`, `24h`, `7d`, sequences such as `1h30m`, or whole seconds.
+/// Parses `500ms`, `30s`, `5m`, `24h`, `7d`, combinations such as `1h30m`, or whole seconds.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if text.is_empty() {
         return None;
@@ -263,13 +264,13 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     Some(Duration::from_millis(total_ms))
 }
 
-/// Percent escapes as bytes, and `+` as space, as forms and `URLSearchParams` write it. `None` if an
-/// escape is malformed.
+/// Decodes percent escapes, and `+` as a space, as forms and `URLSearchParams` write it. Returns `None` for a malformed
+/// escape.
 fn form_decode(text: &str) -> Option<Vec<u8>> {
     if text.contains('+') { percent_decode(&text.replace('+', " ")) } else { percent_decode(text) }
 }
 
-/// Strict: `%` must be followed by two hexadecimal digits.
+/// Decodes percent escapes strictly: `%` must be followed by two hexadecimal digits.
 pub(crate) fn percent_decode(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

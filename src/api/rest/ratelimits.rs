@@ -1,5 +1,5 @@
-//! Rate limits: `/v1/ratelimits/{key}`. The policy travels with the request; the store keeps when the
-//! limit is full again.
+//! Rate limits: `/v1/ratelimits/{key}`. Each request carries the policy. The store keeps only the time at which the
+//! limit is fully refilled.
 
 use super::fields::Scalars;
 use super::keys::KEY_ENCODING;
@@ -22,7 +22,7 @@ const GET: Names = Names { allowed: &[POLICY, KEY_ENCODING, NAMESPACE, ALWAYS] }
 const TAKE: Names = Names { allowed: &[POLICY, &["cost", "strict"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 const RESET: Names = Names { allowed: &[KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 
-/// The shortest time between two permits that the store's arithmetic keeps to a tenth of a percent.
+/// The shortest interval between two permits for which the store's arithmetic is accurate to 0.1%.
 const INTERVAL_NS_MIN: u128 = 1_000;
 
 struct Policy {
@@ -42,7 +42,7 @@ fn policy(limit: Option<i64>, per: Option<Duration>, burst: Option<i64>) -> Resu
         return Err(Problem::parameter("per", "`per` is at most 365 days"));
     }
     let burst = burst.map_or(Ok(limit), |burst| positive("burst", burst))?;
-    // Rounded up, so that never more than the limit is allowed.
+    // Round up, so that the rate never exceeds the limit.
     let interval_ns = per.as_nanos().div_ceil(u128::from(limit));
     if interval_ns < INTERVAL_NS_MIN {
         return Err(Problem::parameter("limit", "`limit` is more than one permit per microsecond"));

@@ -1,4 +1,4 @@
-//! `POST /v1/revert`: keys as they were.
+//! `POST /v1/revert`: restores keys to an earlier revision.
 
 use super::changes::write_differences;
 use super::dto::Values;
@@ -37,7 +37,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     scalars.finish()?;
     let to = to.ok_or_else(|| Problem::parameter("to", "`to` is missing: a revision or a time"))?;
     let to = call.locate(&context, ReadOptions::default(), Some(to)).await?;
-    // What would change is told here, in full.
+    // Skip the generic dry-run response, because this handler reports the changes in full.
     call.dry_run = None;
     context.dry_run = dry_run.then(Arc::default);
     let planned = call.service.past().plan_revert(&context, RevertOp { range, to, seen, leased }).await?;
@@ -46,7 +46,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(256);
     json.open();
     if let Some(dry_run) = context.dry_run.clone() {
-        // It may be refused.
+        // Run the revert as a dry run, to find out whether it would be refused.
         call.service.past().revert(&context, plan.clone(), None).await?;
         let tried = dry_run.take().unwrap_or_default();
         json.bool("dry_run", true);
@@ -72,7 +72,7 @@ fn write_counts(json: &mut Writer, written: u64, deleted: u64, left: u64) {
     json.count("left_alone", left);
 }
 
-/// Exactly one way to say which keys, and none by which nothing said means all.
+/// Reads the range to revert. It must be given in exactly one way, and omitting it never means all keys.
 fn range(scalars: &mut Scalars<'_, '_>) -> Result<KeyRange, Problem> {
     let (key, prefix) = (scalars.bytes("key", "key_base64")?, scalars.bytes("prefix", "prefix_base64")?);
     let span = (scalars.bytes("start", "start_base64")?, scalars.bytes("end", "end_base64")?);

@@ -1,7 +1,7 @@
-//! Rules of a role as REST has them: `{"actions":["read"],"prefix":"app/"}`, `{"actions":["lock"],"locks":"deploy*"}`;
-//! and the permissions on ranges of keys that they come to.
+//! Converts between a role's rules in REST and permissions on key ranges. Rules look like
+//! `{"actions":["read"],"prefix":"app/"}` or `{"actions":["lock"],"locks":"deploy*"}`.
 //!
-//! Invariant: what is written for permissions reads as the same permissions.
+//! Invariant: writing permissions as rules and reading them back gives the same permissions.
 
 use super::fields::Fields;
 use crate::api::json::{Node, Value, Writer};
@@ -12,14 +12,14 @@ use crate::model::{Access, KeyRange, Permission, ReadyRole};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// There is no empty key, and a permission begins with a key.
+/// Replaces an empty start with `\0`. A permission must start at a valid key, and keys are never empty.
 fn begin_with_a_key(range: &mut KeyRange) {
     if range.start.is_empty() {
         range.start = Bytes::from_static(b"\0");
     }
 }
 
-/// What the members of an object name: one key, or several, or claims. `None` if they name nothing.
+/// Reads the target that an object's fields name: a key, a range or claims. Returns `None` if they name none.
 pub(super) fn target(fields: &mut Fields<'_>) -> Result<Option<Target>, Problem> {
     let mut found = Vec::new();
     found.extend(fields.key()?.map(KeyRange::key));
@@ -54,7 +54,7 @@ pub(super) fn parse_action(action: &str, target: &Target) -> Option<Action> {
     }
 }
 
-/// The permissions of a list of rules, which errors call `name`.
+/// Converts a list of rules to permissions. Error messages refer to the list as `name`.
 pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
     let mut permissions: BTreeMap<KeyRange, (bool, bool)> = BTreeMap::new();
     for (index, rule) in rules.into_iter().enumerate() {
@@ -100,7 +100,7 @@ pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, 
     Ok(permissions.into_iter().map(permission).collect())
 }
 
-/// The role that an action takes which is not about keys.
+/// Returns the role that grants a global action, or `None` for any other action.
 fn whole(action: &str) -> Option<&'static str> {
     match action {
         "admin" => Some("root"),

@@ -1,4 +1,4 @@
-//! The media types and headers that all streamed answers share.
+//! The media types and headers that all streaming responses share.
 
 use crate::api::body::Body;
 use crate::api::call::Reply;
@@ -12,7 +12,7 @@ pub(super) const SSE: &str = "text/event-stream";
 pub(super) const SSE_RETRY: &[u8] = b"retry: 1000\n\n";
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Answers with a stream, and asks proxies not to buffer or change it.
+/// Builds a streaming response that asks proxies not to buffer or transform it.
 pub(super) fn reply_with_stream(header: Header, body: Body, content_type: &'static str) -> Reply {
     let mut response = Response::new(body);
     let headers = response.headers_mut();

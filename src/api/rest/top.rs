@@ -1,4 +1,4 @@
-//! What is going on at this member: `/v1/top`.
+//! `/v1/top`: this member's current activity.
 
 use super::query::Names;
 use crate::api::call::{ALWAYS, Call, Outcome};
@@ -106,7 +106,8 @@ fn watch(json: &mut Writer, namespace: Option<&str>, Slow { revisions, in_histor
     json.close();
 }
 
-/// `write` is given what a thing belongs to, and the thing.
+/// Writes a list of the busiest keys, prefixes or clients. `write` receives each item's owner (a namespace or a user)
+/// and the item.
 fn heavies(json: &mut Writer, name: &str, heavies: &Heavies, write: impl Fn(&mut Writer, &[u8], &[u8])) {
     json.name(name);
     json.open();
@@ -126,14 +127,14 @@ fn heavies(json: &mut Writer, name: &str, heavies: &Heavies, write: impl Fn(&mut
     json.close();
 }
 
-/// Other than the default one.
+/// Writes the namespace, unless it is the default one.
 fn within(json: &mut Writer, namespace: &[u8]) {
     if !namespace.is_empty() {
         json.text("namespace", &String::from_utf8_lossy(namespace));
     }
 }
 
-/// As the audit log writes it.
+/// Writes a key range in the audit log's format.
 fn range(json: &mut Writer, range: &KeyRange) {
     json.open();
     if let Some(key) = range.single_key() {

@@ -1,4 +1,4 @@
-//! The answer to every write that is only tried out. One that would be refused has been answered with its refusal.
+//! The response to a dry run of any write. A write that would be refused gets its normal error instead.
 
 use crate::api::call::{Call, Outcome};
 use crate::api::json::Writer;
@@ -9,7 +9,7 @@ use hyper::header::{CONTENT_TYPE, ETAG, HeaderValue};
 
 const DRY_RUN: &str = "application/vnd.tenure.dry-run+json";
 
-/// `tag` is what the answer would have.
+/// Reports what a write would have done. `tag` is the ETag that the real response would have.
 pub(crate) async fn told(call: &mut Call, tried: Tried, tag: Option<HeaderValue>) -> Outcome {
     let mut json = Writer::with_capacity(256 + 64 * tried.keys.len());
     json.open();
@@ -21,7 +21,7 @@ pub(crate) async fn told(call: &mut Call, tried: Tried, tag: Option<HeaderValue>
     write_keys(call, &mut json, &tried).await;
     json.close();
     let mut told = call.json(StatusCode::OK, None, json)?;
-    // It is not what documents promise of such a request.
+    // Use a separate media type, because this is not the operation's documented response.
     told.response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(DRY_RUN));
     if let Some(tag) = tag {
         told.response.headers_mut().insert(ETAG, tag);
@@ -29,11 +29,11 @@ pub(crate) async fn told(call: &mut Call, tried: Tried, tag: Option<HeaderValue>
     Ok(told)
 }
 
-/// Which keys, and who watches them.
+/// Writes the affected keys and the watches on them.
 pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
     json.name("keys");
     json.open_list();
-    // Deleting a range or a lease takes no right to read, and does not reveal which keys there were.
+    // Deleting a range or a lease needs no read permission, so it must not reveal keys that the caller cannot read.
     let can_read =
         |tried: &TriedKey| call.service.auth().authorize(&call.caller, &KeyRange::key(tried.key.clone())).is_ok();
     let shown: Vec<&TriedKey> =
@@ -62,7 +62,7 @@ pub(super) async fn write_keys(call: &Call, json: &mut Writer, tried: &Tried) {
     json.close_list();
 }
 
-/// As it was asked for: what is hidden of a range was cut out of it.
+/// Writes a watched range as the client requested it, before the hidden keys were cut out of it.
 fn write_range(json: &mut Writer, range: &KeyRange) {
     if let Some(key) = range.single_key() {
         return json.key(key);

@@ -22,13 +22,13 @@ const READS: Names = Names { allowed: &[READ, KEY_ENCODING, NAMESPACE, ALWAYS] }
 const SETS: Names = Names { allowed: &[&["ttl"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 const CLEARS: Names = Names { allowed: &[KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 
-/// Names by which a write says what becomes of its key's lease.
+/// The parameters with which a write chooses its key's lease.
 pub(crate) const CHOICE: &[&str] = &["ttl", "lease", "keep_ttl"];
 
-/// Ids for the leases that writes with a TTL make.
+/// Generates ids for the implicit leases of writes with a TTL.
 pub(crate) type NewId<'a> = &'a dyn Fn() -> LeaseId;
 
-/// TTLs are counted in these steps, upwards.
+/// TTLs are rounded up to a multiple of this.
 const GRANULARITY_MS: u64 = 100;
 
 pub(crate) fn ttl_ms(name: &str, ttl: Duration) -> Result<u64, Problem> {
@@ -39,14 +39,14 @@ pub(crate) fn ttl_ms(name: &str, ttl: Duration) -> Result<u64, Problem> {
     Ok(ms.div_ceil(GRANULARITY_MS) * GRANULARITY_MS)
 }
 
-/// Hexadecimal, as answers show it.
+/// Parses a lease id in hexadecimal, as responses show it.
 pub(crate) fn lease_id(name: &str, text: &str) -> Result<LeaseId, Problem> {
     let id = LeaseId::from_str_radix(text, 16).ok().filter(|id| *id > 0 && !text.starts_with('+'));
     let wrong = || Problem::parameter(name, format!("`{name}` is a lease's id: 1 to 16 hexadecimal digits, not all 0"));
     id.filter(|_| text.len() <= 16).ok_or_else(wrong)
 }
 
-/// What a write says of its key's lease; `unsaid` if nothing.
+/// The lease parameters of a write. `choice` falls back to `unsaid` if none is given.
 struct Said {
     ttl: Option<u64>,
     lease: Option<LeaseId>,
@@ -88,12 +88,12 @@ pub(crate) fn choice_by_fields(
     said.choice(new_id, unsaid)
 }
 
-/// When what is left has passed, by this member's wall clock: for people, nothing is decided by it.
+/// Returns the time `left_ms` from now on this member's wall clock. It is only for display, and nothing depends on it.
 pub(crate) fn expires_at(state: &State, left_ms: u64) -> String {
     moment(state.clock.wall_ms().saturating_add(left_ms))
 }
 
-/// When a key written just now will go, if that is known here.
+/// Returns when a key that was just written will expire, if this member knows.
 pub(crate) fn key_expires_at(call: &Call, lease: LeaseId) -> Option<String> {
     call.service.lease().remaining_ms(lease).map(|left_ms| expires_at(&call.state, left_ms))
 }

@@ -1,4 +1,4 @@
-//! `POST /v1/txn`: compares and operations of the JSON form, and their results.
+//! `POST /v1/txn`: decodes a transaction from JSON and encodes its results.
 
 use super::dto::{self, Values};
 use super::fence::{checked_name, is_token};
@@ -54,7 +54,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         return Err(call.refused_with(problem).header(answer.header));
     }
     if shapes.iter().all(Shape::reads) {
-        // Nothing has happened that would have to be told, so its answer may be refused like a read's.
+        // Nothing was written, so the response may be refused for lack of budget, like a read's.
         call.admission = None;
         call.admission = Some(call.admit_answer(members.len())?);
     }
@@ -65,7 +65,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
-/// A transaction, and how the results of its branches are to be written.
+/// A transaction, with the format of each branch's results.
 #[derive(Debug)]
 struct Request {
     txn: Txn,
@@ -73,7 +73,7 @@ struct Request {
     failure: Vec<Shape>,
 }
 
-/// What of an operation is needed to write its result.
+/// The part of an operation that is needed to encode its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Shape {
     Put,
@@ -110,7 +110,7 @@ fn decode(body: &[u8], new_id: NewId<'_>) -> Result<Request, Problem> {
     Ok(Request { txn: Txn { compares, success, failure }, success: success_shapes, failure: failure_shapes })
 }
 
-/// The listings of a branch hold together what one page may.
+/// Divides one page's byte limit among the listings of a branch.
 fn share_page(branch: &mut [Op], shapes: &[Shape]) {
     let listings = shapes.iter().filter(|shape| matches!(shape, Shape::List { .. })).count();
     let share = u64::try_from(LIST_PAGE_BYTES_MAX / listings.max(1)).unwrap_or(u64::MAX);
@@ -129,7 +129,7 @@ fn each<'a, T>(
     nodes.into_iter().enumerate().map(|(at, node)| read(Fields::of(node, format!("{list}[{at}]"))?)).collect()
 }
 
-/// `prefix`, or `start` and `end`; each also as `…_base64`.
+/// Reads `prefix`, or `start` and `end`. Each can also be given as `…_base64`.
 fn range(fields: &mut Fields<'_>) -> Result<Option<KeyRange>, Problem> {
     let prefix = fields.bytes("prefix", "prefix_base64")?;
     let start = fields.bytes("start", "start_base64")?;
@@ -173,7 +173,7 @@ fn compare(mut fields: Fields<'_>) -> Result<Compare, Problem> {
     Ok(Compare { range, op, target })
 }
 
-/// `{"lock": name, "token": n}`, or of a `semaphore` or an `election`.
+/// Reads a fence: `{"lock": name, "token": n}`, or the same with `semaphore` or `election`.
 fn holder(fields: &mut Fields<'_>) -> Result<Option<Fence>, Problem> {
     let kinds = [("lock", ClaimKind::Lock), ("semaphore", ClaimKind::Semaphore), ("election", ClaimKind::Election)];
     for (member, kind) in kinds {
@@ -279,7 +279,7 @@ fn operation(mut fields: Fields<'_>, new_id: NewId<'_>) -> Result<(Op, Shape), P
     Ok(read)
 }
 
-/// The declared `content_type`; a `value_json` is JSON unless it says otherwise.
+/// Returns the declared `content_type`. For `value_json` it defaults to `application/json`.
 pub(super) fn stored_type(fields: &mut Fields<'_>, is_json: bool) -> Result<Option<String>, Problem> {
     let declared = fields.text("content_type")?;
     match declared {
@@ -354,24 +354,24 @@ fn add(fields: &mut Fields<'_>, new_id: NewId<'_>) -> Result<(Op, Shape), Proble
     Ok((Op::Add { key, by, initial, min, max, clamp, lease }, Shape::Add))
 }
 
-/// What is known here, now, of the leases that results name.
+/// Looks up this member's current TTL and expiry time for the leases in results.
 #[derive(Clone, Copy)]
 struct Times<'a> {
     ttl_ms: &'a dyn Fn(LeaseId) -> Option<u64>,
     expires_at: &'a dyn Fn(LeaseId) -> Option<String>,
 }
 
-/// Which members an answer has.
+/// Selects the fields of a response.
 #[derive(Clone, Copy)]
 struct Extent<'a> {
-    /// A problem has its own.
+    /// Whether to write `revision`. A problem document already has one.
     revision: bool,
     /// The results were too large to be kept for this replay.
     outcome_only: bool,
     times: Times<'a>,
 }
 
-/// The members behind `succeeded`.
+/// Writes the fields that follow `succeeded`.
 fn encode(json: &mut Writer, reply: &TxnReply, shapes: &[Shape], extent: Extent<'_>) -> Result<(), Problem> {
     if !reply.succeeded {
         json.name("failed_if");

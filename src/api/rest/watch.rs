@@ -1,7 +1,7 @@
-//! `GET /v1/watch`: changes as they happen, as server-sent events, as NDJSON, or by long-poll.
+//! `GET /v1/watch`: delivers changes as server-sent events, as NDJSON, or by long-poll.
 //!
-//! Here the request is read; `encode` writes what is said in one shape for all three formats, `stream`
-//! keeps a stream going, `poll` gives one answer.
+//! This module parses the request. `encode` writes events in the same shape for all three formats, `stream` serves
+//! streams, and `poll` serves long-polls.
 
 mod encode;
 mod poll;
@@ -88,7 +88,7 @@ fn read(call: &Call, query: &Query) -> Result<(WatchRequest, Shape), Problem> {
     Ok((request, shape))
 }
 
-/// One answer has nothing to keep alive.
+/// Refuses the parameters that apply only to streams. Called for long-polls.
 fn only_streams(query: &Query) -> Result<(), Problem> {
     for name in ["on_compacted", "bookmarks", "format"] {
         if query.has(name) {
@@ -98,7 +98,7 @@ fn only_streams(query: &Query) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Keys, prefixes and one span; none of them is everything.
+/// Reads the watched keys, prefixes and at most one range. Without any, the watch covers all keys.
 fn targets(query: &Query) -> Result<Vec<KeyRange>, Problem> {
     let mut targets = Vec::new();
     for key in query.all("key") {
@@ -119,17 +119,17 @@ fn targets(query: &Query) -> Result<Vec<KeyRange>, Problem> {
 }
 
 fn start(call: &Call, query: &Query) -> Result<WatchStart, Problem> {
-    // A time is looked up later.
+    // A time is resolved to a revision later, in `get`.
     let after = query.point("after")?.and_then(|point| match point {
         Point::Revision(revision) => Some(revision),
         Point::At(_) | Point::Ago(_) => None,
     });
     let last = seen_last(call)?;
-    // A browser repeats its first URL for ever: what it saw last says more.
+    // A browser always reconnects with its original URL, so `Last-Event-ID` takes precedence.
     Ok(last.or(after).map_or(WatchStart::Now, WatchStart::After))
 }
 
-/// What a client that comes back has seen.
+/// Returns the revision in `Last-Event-ID`, which is the last one that a reconnecting client saw.
 pub(super) fn seen_last(call: &Call) -> Result<Option<Revision>, Problem> {
     match call.header_text(LAST_EVENT_ID)?.map(str::trim) {
         None | Some("") => Ok(None),

@@ -1,4 +1,4 @@
-//! Revisions as requests name them: by number, or by a time at which they were the newest.
+//! Parses the ways in which a request names a revision: by number, or by a time at which it was the newest.
 
 use super::query::{Query, parse_duration};
 use crate::api::call::Call;
@@ -9,7 +9,7 @@ use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
 use crate::service::{Context, Point, ReadOptions};
 
-/// `812`, `2026-12-17T09:00Z`, or `2h`, which is so long ago.
+/// Parses a revision (`812`), a time (`2026-12-17T09:00Z`) or an age (`2h`, meaning two hours ago).
 pub(crate) fn parse_point(text: &str) -> Option<Point> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok().filter(|revision| *revision <= REVISION_MAX).map(Point::Revision);
@@ -18,7 +18,7 @@ pub(crate) fn parse_point(text: &str) -> Option<Point> {
     ago.or_else(|| parse_moment(text).or_else(|| parse_moment(&with_plus(text)?)).map(Point::At))
 }
 
-/// A plus sign in a query is a space, but hardly anybody writes `%2B` before an offset.
+/// Restores the `+` of a UTC offset. A query decodes it as a space, and few people write `%2B`.
 fn with_plus(text: &str) -> Option<String> {
     text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"))
 }
@@ -34,7 +34,7 @@ impl Query {
         parse_point(text).map(Some).ok_or_else(|| not_a_point(name))
     }
 
-    /// What is to be read: `revision` and `at` are the same.
+    /// Returns the point to read at, from `revision` or its synonym `at`.
     pub(crate) fn read_at(&self) -> Result<Option<Point>, Problem> {
         match (self.point("revision")?, self.point("at")?) {
             (Some(_), Some(_)) => Err(Problem::parameter("at", "give either `at` or `revision`")),
@@ -44,7 +44,7 @@ impl Query {
 }
 
 impl Call {
-    /// The revision that a point names; 0 for none, which is the newest.
+    /// Resolves a point to a revision. Returns 0, meaning the newest, if there is no point.
     pub(crate) async fn locate(
         &self,
         context: &Context,
@@ -54,12 +54,12 @@ impl Call {
         match point {
             None => Ok(0),
             Some(Point::Revision(revision)) => Ok(revision),
-            // Few requests name a time: the others have no room for it.
+            // Boxed, so that the many requests without a time do not pay for this future's size.
             Some(time) => Ok(Box::pin(self.service.past().find_revision(context, read, time)).await?),
         }
     }
 
-    /// A revision as answers name it, with its time if that is known.
+    /// Writes a revision as an object, with its time if that is known.
     pub(crate) fn write_revision(&self, json: &mut Writer, name: &str, revision: Revision) {
         json.name(name);
         json.open();

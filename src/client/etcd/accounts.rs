@@ -1,10 +1,10 @@
-//! Users and roles of an etcd, or of a Tenure member.
+//! Manages the users and roles of an etcd server or a Tenure member.
 
 use super::pb::authpb::{Permission, UserAddOptions};
 use super::pb::etcdserverpb as etcd;
 use super::{Etcd, EtcdError};
 
-/// Whether it was made, or was there before.
+/// Returns true if the object was created, and false if it already existed.
 fn made<T>(answer: Result<T, EtcdError>) -> Result<bool, EtcdError> {
     match answer {
         Err(EtcdError::Refused { message, .. }) if message.contains("already exists") => Ok(false),
@@ -12,7 +12,7 @@ fn made<T>(answer: Result<T, EtcdError>) -> Result<bool, EtcdError> {
     }
 }
 
-/// Done, also if there was nothing to do.
+/// Treats an error that contains `nothing` as success, because there was nothing to do.
 fn done<T>(answer: Result<T, EtcdError>, nothing: &str) -> Result<(), EtcdError> {
     match answer {
         Err(EtcdError::Refused { message, .. }) if message.contains(nothing) => Ok(()),
@@ -35,7 +35,7 @@ impl Etcd {
         Ok(ask!(self.role_list(etcd::AuthRoleListRequest {}))?.roles)
     }
 
-    /// `None` if there is no such user (any more).
+    /// Returns a user's roles, or `None` if the user does not exist.
     pub async fn roles_of(&self, user: &str) -> Result<Option<Vec<String>>, EtcdError> {
         match ask!(self.user_get(etcd::AuthUserGetRequest { name: user.to_owned() })) {
             Err(EtcdError::Refused { message, .. }) if message.contains("user name not found") => Ok(None),
@@ -43,7 +43,7 @@ impl Etcd {
         }
     }
 
-    /// `None` if there is no such role (any more).
+    /// Returns a role's permissions, or `None` if the role does not exist.
     pub async fn permissions(&self, role: &str) -> Result<Option<Vec<Permission>>, EtcdError> {
         match ask!(self.role_get(etcd::AuthRoleGetRequest { role: role.to_owned() })) {
             Err(EtcdError::Refused { message, .. }) if message.contains("role name not found") => Ok(None),
@@ -51,7 +51,7 @@ impl Etcd {
         }
     }
 
-    /// False if there was one of this name.
+    /// Adds a user. Returns false if it already exists.
     pub async fn add_user(&self, name: &str, password: String) -> Result<bool, EtcdError> {
         let options = Some(UserAddOptions { no_password: false });
         let request = etcd::AuthUserAddRequest { name: name.to_owned(), password, options, ..Default::default() };
@@ -73,7 +73,7 @@ impl Etcd {
         done(ask!(self.user_revoke_role(request)), "role is not granted")
     }
 
-    /// False if there was one of this name.
+    /// Adds a role. Returns false if it already exists.
     pub async fn add_role(&self, name: &str) -> Result<bool, EtcdError> {
         made(ask!(self.role_add(etcd::AuthRoleAddRequest { name: name.to_owned() })))
     }

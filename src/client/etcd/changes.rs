@@ -1,4 +1,4 @@
-//! A watch of every key of an etcd: whole revisions, in order.
+//! Watches every key of an etcd server, and delivers whole revisions in order.
 
 use super::pb::etcdserverpb as etcd;
 use super::pb::mvccpb::Event;
@@ -9,7 +9,7 @@ use futures_util::stream;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// Questions that the connection has not taken yet.
+/// How many requests can be queued for the connection.
 const ASKED_MAX: usize = 4;
 const DENIED: &str = "permission denied";
 
@@ -22,9 +22,9 @@ pub struct Changes {
 
 #[derive(Debug)]
 pub enum Change {
-    /// Of one or more revisions, each whole.
+    /// The events of one or more whole revisions.
     Events(Vec<Event>),
-    /// Everything up to this revision has been said.
+    /// All events up to this revision have been delivered.
     Progress(i64),
 }
 
@@ -51,13 +51,13 @@ impl Etcd {
 }
 
 impl Changes {
-    /// Asks how far the watch is; the answer is one of the next changes. May be called at any time.
+    /// Requests a progress notification, which arrives as a later `Change`. Can be called at any time.
     pub fn ask_progress(&self) {
-        // While a question is still on its way, another says nothing new.
+        // If the queue is full, a request is already pending, and another would add nothing.
         self.questions.try_send(request(RequestUnion::ProgressRequest(etcd::WatchProgressRequest {}))).ok();
     }
 
-    /// What is said next. May be dropped and called again.
+    /// Returns the next change. It is cancel-safe.
     pub async fn next(&mut self) -> Result<Change, EtcdError> {
         let ended = |message: &str| EtcdError::Unavailable { endpoint: self.etcd.name(), message: message.to_owned() };
         loop {
@@ -67,7 +67,7 @@ impl Changes {
                 return Err(EtcdError::Compacted { endpoint: self.etcd.name() });
             }
             if answer.canceled {
-                // What an etcd says there for a token that has run out.
+                // etcd cancels a watch with one of these reasons when its token has expired.
                 let denied = login::has_ended(&answer.cancel_reason) || answer.cancel_reason.contains(DENIED);
                 if denied && self.etcd.login.is_password() {
                     return Err(EtcdError::LoggedOut { endpoint: self.etcd.name(), message: answer.cancel_reason });

@@ -1,4 +1,4 @@
-//! Connections for gRPC, made as the endpoint says.
+//! Opens connections for gRPC with the endpoint's TLS settings.
 
 use crate::client::Endpoint;
 use crate::net::HyperWire;

@@ -1,5 +1,5 @@
-//! The calls of who measures a server: one at a time or many at once on one connection, each with as little
-//! around it as there can be.
+//! Calls for benchmarking a server, with as little overhead as possible. They can run one at a time or concurrently on
+//! one connection.
 
 use super::pb::etcdserverpb as etcd;
 use super::pb::mvccpb::Event;
@@ -12,22 +12,22 @@ use std::collections::VecDeque;
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
-/// Renewals that the connection has not taken yet.
+/// How many renewals can be queued for the connection.
 const ASKED_MAX: usize = 4;
 
 /// A range to read.
 #[derive(Debug, Clone, Default)]
 pub struct Span {
     pub key: Bytes,
-    /// Empty: the one key.
+    /// The end of the range. Empty means only `key`.
     pub end: Bytes,
-    /// 0: no limit.
+    /// The maximum number of keys, or 0 for no limit.
     pub limit: i64,
     pub serializable: bool,
     pub count_only: bool,
 }
 
-/// How much was answered, and at which revision.
+/// The size of a range response, and its revision.
 #[derive(Debug, Clone, Copy)]
 pub struct Counted {
     pub kvs: usize,
@@ -52,7 +52,7 @@ impl Etcd {
         })
     }
 
-    /// Waits for the lock however long that takes; answers the key that is held.
+    /// Acquires a lock without a timeout, and returns the key that holds it.
     pub async fn lock(&self, name: Bytes, lease: i64) -> Result<Bytes, EtcdError> {
         let mut client = v3lockpb::lock_client::LockClient::new(self.signed_channel());
         let answer = client.lock(v3lockpb::LockRequest { name, lease }).await;
@@ -64,17 +64,17 @@ impl Etcd {
         self.answered(client.unlock(v3lockpb::UnlockRequest { key })).await.map(drop)
     }
 
-    /// A stream of renewals, of which this is the first.
+    /// Opens a keep-alive stream by renewing the lease `first`.
     pub async fn renewals(&self, first: i64) -> Result<Renewals, EtcdError> {
         Renewals::open(self, first).await
     }
 
-    /// One stream of watches of single keys, from this revision on, or from now on if it is 0.
+    /// Opens one stream with a watch for each key. They start at revision `from`, or now if that is 0.
     pub async fn watches(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
         Watches::open(self, keys.into_iter().map(|key| create_watch(key, Bytes::new(), from)).collect()).await
     }
 
-    /// The same of one range.
+    /// Like `watches`, but for one range.
     pub async fn watch_range(&self, (key, end): (Bytes, Bytes), from: i64) -> Result<Watches, EtcdError> {
         Watches::open(self, vec![create_watch(key, end, from)]).await
     }
@@ -85,7 +85,7 @@ fn create_watch(key: Bytes, range_end: Bytes, start_revision: i64) -> etcd::Watc
     etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
 }
 
-/// Renews leases, one after the other on one stream.
+/// Renews leases one at a time on a single stream.
 #[derive(Debug)]
 pub struct Renewals {
     etcd: Etcd,
@@ -96,7 +96,7 @@ pub struct Renewals {
 impl Renewals {
     async fn open(etcd: &Etcd, first: i64) -> Result<Self, EtcdError> {
         let (questions, mut asked) = mpsc::channel(ASKED_MAX);
-        // An etcd's stream begins with its first answer.
+        // etcd does not open the stream until its first response, so queue a request first.
         questions.try_send(etcd::LeaseKeepAliveRequest { id: first }).ok();
         let mut client = client!(etcd, lease_client::LeaseClient);
         let answers = etcd.answered(client.lease_keep_alive(stream::poll_fn(move |cx| asked.poll_recv(cx)))).await?;
@@ -131,12 +131,12 @@ impl Renewals {
 pub struct Watches {
     etcd: Etcd,
     answers: Streaming<etcd::WatchResponse>,
-    /// What came before the last watch was made.
+    /// Events that arrived before the last watch was created.
     early: VecDeque<Vec<Event>>,
 }
 
 impl Watches {
-    /// Answers once all of them have been made.
+    /// Opens the stream and waits until every watch has been created.
     async fn open(etcd: &Etcd, requests: Vec<etcd::WatchRequest>) -> Result<Self, EtcdError> {
         let count = requests.len();
         let asked = stream::iter(requests).chain(stream::pending());
@@ -155,7 +155,7 @@ impl Watches {
         Ok(this)
     }
 
-    /// What one of them says next. May be dropped and called again.
+    /// Returns the next events from any of the watches. It is cancel-safe.
     pub async fn next(&mut self) -> Result<Vec<Event>, EtcdError> {
         if let Some(events) = self.early.pop_front() {
             return Ok(events);

@@ -1,7 +1,7 @@
-//! How a client says who it is: with what a Tenure member takes with each request, or as an etcd has it, by
-//! exchanging name and password for a token first.
+//! Authentication for the etcd client. It either sends Tenure credentials with every request, or first exchanges a name
+//! and password for a token, as etcd requires.
 //!
-//! Invariant: neither passwords nor tokens are shown, by `Debug` or in errors.
+//! Invariant: passwords and tokens never appear in `Debug` output or in errors.
 
 use crate::client::Credentials;
 use crate::model::namespace::NAMESPACE_HEADER;
@@ -14,7 +14,7 @@ use tonic::{Request, Status};
 pub enum Login {
     #[default]
     Nobody,
-    /// With each request; only a Tenure member understands it.
+    /// Credentials that are sent with every request. Only a Tenure member understands them.
     Shown(Credentials),
     Password {
         name: String,
@@ -32,7 +32,7 @@ impl fmt::Debug for Login {
     }
 }
 
-/// Puts what says who asks into each request.
+/// An interceptor that adds the credentials and the namespace to every request.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Signed {
     pub(super) authorization: Option<MetadataValue<Ascii>>,
@@ -41,7 +41,7 @@ pub(super) struct Signed {
 
 impl Signed {
     pub(super) fn with(text: &str) -> Self {
-        // What came as a header fits one.
+        // Text that was valid as a header is also valid as metadata.
         let authorization = text.parse::<MetadataValue<Ascii>>().ok().map(|mut value| {
             value.set_sensitive(true);
             value
@@ -67,7 +67,7 @@ impl Login {
         matches!(self, Self::Password { .. })
     }
 
-    /// What is said before anybody has logged in.
+    /// Returns the interceptor to use before any login.
     pub(super) fn shown(&self) -> Signed {
         match self {
             Self::Shown(credentials) => Signed {
@@ -79,7 +79,7 @@ impl Login {
     }
 }
 
-/// Of a token that counted before.
+/// Returns true if an error message means that a once valid token has expired or is outdated.
 pub(super) fn has_ended(message: &str) -> bool {
     message.contains("invalid auth token") || message.contains("revision of auth store is old")
 }

@@ -1,10 +1,10 @@
-//! A client of etcd's gRPC API, as far as copying one store into another needs it, and measuring one: of an
-//! etcd, and of a Tenure member, which speaks the same.
+//! A client for etcd's gRPC API, covering what is needed to copy or benchmark a store. It works with etcd and with
+//! Tenure members.
 //!
-//! Invariants: every call has its time; everything that writes may be repeated, since it says what shall be
-//! and not what shall change; a failure tells whether trying again may help.
+//! Invariants: every call has a timeout. Every write can be repeated, because it states the desired result and not a
+//! change. Every error says whether a retry may help.
 
-/// A client of one of the services. Above the modules that use it.
+/// Creates a client for one gRPC service. The macro must be defined above the modules that use it.
 macro_rules! client {
     ($self:ident, $module:ident :: $client:ident) => {
         etcd::$module::$client::new($self.signed_channel())
@@ -40,15 +40,15 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 const CONNECT: Duration = Duration::from_secs(5);
-/// A page of large values over a slow line takes its time.
+/// The timeout of a call. It is long enough for a page of large values on a slow connection.
 const CALL: Duration = Duration::from_secs(30);
-/// What a stream, and all of a connection together, may send ahead of who reads it.
+/// The HTTP/2 flow-control windows of one stream and of the whole connection.
 const STREAM_WINDOW: u32 = 1 << 20;
 const WINDOW: u32 = 8 << 20;
-/// The whole range of keys, as etcd's clients write it.
+/// As both key and `range_end`, this means all keys.
 const ALL: &[u8] = b"\0";
 
-/// A range's end as it is written there, where an empty one means a single key.
+/// Converts a range's end to etcd's `range_end`. An open end cannot be left empty, because that means a single key.
 #[must_use]
 pub fn range_end(end: Option<Bytes>) -> Bytes {
     end.unwrap_or(Bytes::from_static(ALL))
@@ -68,14 +68,14 @@ pub enum EtcdError {
     LeaseNotFound { endpoint: String, id: i64 },
     #[error("{endpoint} does not let us: {message}")]
     Denied { endpoint: String, message: String },
-    /// Logging in again mends it, unless the password has changed.
+    /// Logging in again fixes this, unless the password has changed.
     #[error("{endpoint} has ended our login: {message}")]
     LoggedOut { endpoint: String, message: String },
     #[error("{endpoint} refuses: {message}")]
     Refused { endpoint: String, message: String },
 }
 
-/// One of the endpoints of a cluster; another one when that is gone.
+/// A connection to one endpoint of a cluster. It can fail over to the others.
 #[derive(Debug, Clone)]
 pub struct Etcd {
     endpoints: Vec<Endpoint>,
@@ -85,7 +85,7 @@ pub struct Etcd {
     signed: Signed,
 }
 
-/// What `Status` and the header of its answer say.
+/// The server's cluster id and version, from `Status`.
 #[derive(Debug, Clone)]
 pub struct About {
     pub cluster_id: u64,
@@ -95,10 +95,10 @@ pub struct About {
 #[derive(Debug, Clone)]
 pub struct Page {
     pub kvs: Vec<KeyValue>,
-    /// Keys in the range, whatever the limit.
+    /// The number of keys in the range, regardless of the limit.
     pub count: u64,
     pub more: bool,
-    /// Of the store, when this was read.
+    /// The store's revision at the time of the read.
     pub revision: i64,
 }
 
@@ -109,7 +109,7 @@ pub enum Write {
 }
 
 impl EtcdError {
-    /// Whether it may answer later, or elsewhere, or once it is logged in again.
+    /// Returns true if a retry may succeed later, on another endpoint, or after logging in again.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         matches!(self, Self::Unavailable { .. } | Self::LoggedOut { .. })
@@ -134,10 +134,10 @@ impl Write {
 }
 
 impl Etcd {
-    /// Connects to the first of the endpoints that answers.
+    /// Connects to the first endpoint that responds.
     ///
     /// # Errors
-    /// None does, what stands there is no etcd, or the login is refused.
+    /// No endpoint responds, the server is not an etcd, or the login is refused.
     pub async fn connect(endpoints: Vec<Endpoint>, login: Login) -> Result<(Self, About), EtcdError> {
         let mut failure = EtcdError::Usage("there is no endpoint to talk to".to_owned());
         for current in 0..endpoints.len() {
@@ -161,14 +161,14 @@ impl Etcd {
         self.login.is_password() && self.signed.authorization.is_some()
     }
 
-    /// Gets a token for the name and password, where these are asked for.
+    /// Exchanges the name and password for a token, if the server requires authentication.
     async fn log_in(&mut self) -> Result<(), EtcdError> {
         let Login::Password { name, password } = &self.login else { return Ok(()) };
         let request = etcd::AuthenticateRequest { name: name.clone(), password: password.clone() };
         let mut client = etcd::auth_client::AuthClient::new(self.channel());
         self.signed = match self.answered(client.authenticate(request)).await {
             Ok(answer) => Signed::with(&answer.token),
-            // Whoever comes may do everything there.
+            // Authentication is off, so no token is needed.
             Err(EtcdError::Refused { message, .. }) if message.contains("authentication is not enabled") => {
                 Signed::default()
             }
@@ -182,15 +182,15 @@ impl Etcd {
             endpoint: endpoint.to_string(),
             message: root_cause(&error),
         };
-        // Whether it is encrypted is decided below HTTP.
+        // The dialler handles TLS, so the URL is always `http`.
         let url = format!("http://{}", endpoint.authority());
         let dialled = tonic::transport::Endpoint::from_shared(url).map_err(unavailable)?;
-        // Many large answers may be under way at once: none of them shall wait for another's window.
+        // Many large responses can be in flight at once, and none should have to wait for another's window.
         let dialled = dialled.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(WINDOW);
         dialled.connect_timeout(CONNECT).connect_with_connector(Dialler(endpoint.clone())).await.map_err(unavailable)
     }
 
-    /// Goes on with the next endpoint that can be reached, this one included, and logs in there.
+    /// Fails over to the next reachable endpoint and logs in there. The current one is tried last.
     pub async fn look_elsewhere(&mut self) {
         for step in 1..=self.endpoints.len() {
             let next = (self.current + step) % self.endpoints.len();
@@ -204,7 +204,7 @@ impl Etcd {
         }
     }
 
-    /// The channel, for calls that this client has no method for.
+    /// Returns the channel, for calls that this client has no method for.
     #[must_use]
     pub fn channel(&self) -> Channel {
         self.channel.clone()
@@ -248,7 +248,7 @@ impl Etcd {
     async fn about(&self) -> Result<About, EtcdError> {
         let status = client!(self, maintenance_client::MaintenanceClient).status(etcd::StatusRequest {}).await;
         let status = status.map_err(|status| match self.failed(&status) {
-            // It was connected to: what answers there is something else.
+            // The connection worked, so the server is not an etcd.
             EtcdError::Unavailable { endpoint, message } if status.code() != Code::Unavailable => {
                 EtcdError::NotEtcd { endpoint, message }
             }
@@ -259,7 +259,7 @@ impl Etcd {
         Ok(About { cluster_id, version: status.version })
     }
 
-    /// From this key to the end of all keys, or to `end`.
+    /// Reads one page of keys from `start` to `end`, or to the end of the keyspace.
     pub async fn page(
         &self,
         (start, end): (Bytes, Option<Bytes>),
@@ -284,13 +284,13 @@ impl Etcd {
         })
     }
 
-    /// How many keys there are, and the revision of that.
+    /// Returns the number of keys, and the revision at which they were counted.
     pub async fn count(&self) -> Result<(u64, i64), EtcdError> {
         let page = self.page((Bytes::from_static(ALL), None), 0, 1, true).await?;
         Ok((page.count, page.revision))
     }
 
-    /// All in one transaction: at most as many as that may have, and no key twice.
+    /// Applies the writes in one transaction. They must fit its operation limit, and no key may appear twice.
     pub async fn write(&self, writes: Vec<Write>) -> Result<i64, EtcdError> {
         use etcd::request_op::Request;
         let first_lease = writes.iter().find_map(|write| match write {
@@ -325,14 +325,14 @@ impl Etcd {
         Ok(answer.leases.into_iter().map(|lease| lease.id).collect())
     }
 
-    /// The TTL in seconds that a lease was granted; `None` if it has ended.
+    /// Returns a lease's granted TTL in seconds, or `None` if the lease has ended.
     pub async fn granted(&self, id: i64) -> Result<Option<i64>, EtcdError> {
         let request = etcd::LeaseTimeToLiveRequest { id, keys: false };
         let answer = self.answered(client!(self, lease_client::LeaseClient).lease_time_to_live(request)).await?;
         Ok(Some(answer.granted_ttl).filter(|_| answer.ttl > 0))
     }
 
-    /// Grants a lease of this id, unless there is one already.
+    /// Grants a lease with this id, unless it already exists.
     pub async fn grant(&self, id: i64, ttl: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseGrantRequest { ttl, id };
         match self.answered(client!(self, lease_client::LeaseClient).lease_grant(request)).await {
@@ -341,7 +341,7 @@ impl Etcd {
         }
     }
 
-    /// Ends a lease, unless it has ended already.
+    /// Revokes a lease, unless it has already ended.
     pub async fn revoke(&self, id: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseRevokeRequest { id };
         match self.answered(client!(self, lease_client::LeaseClient).lease_revoke(request)).await {
@@ -350,7 +350,7 @@ impl Etcd {
         }
     }
 
-    /// Renews leases, and answers which of them there are not any more.
+    /// Renews leases, and returns the ids of those that no longer exist.
     pub async fn keep_alive(&self, ids: Vec<i64>) -> Result<Vec<i64>, EtcdError> {
         let mut left = ids.len();
         let requests = stream::iter(ids.into_iter().map(|id| etcd::LeaseKeepAliveRequest { id }));

@@ -1,5 +1,5 @@
-//! etcd's messages and clients of its services, which `build.rs` makes from the same descriptions as the
-//! server's side. Nothing is written by hand here.
+//! etcd's messages and service clients, which `build.rs` generates from the same definitions as the server side.
+//! Nothing here is handwritten.
 #![allow(
     unreachable_pub,
     missing_debug_implementations,

@@ -1,4 +1,4 @@
-//! The failover rule against members that are played by a script.
+//! Tests of the failover rules, against scripted members.
 
 use super::super::{Kind, Lines};
 use super::*;
@@ -11,7 +11,7 @@ use std::thread;
 #[derive(Clone)]
 enum Act {
     Answer(&'static str),
-    /// Reads the request, then closes without a word.
+    /// Reads the request, then closes the connection without responding.
     HangUp,
     /// Reads the request and stays silent.
     Silence,
@@ -35,7 +35,7 @@ impl Script {
                 match act {
                     Act::Answer(text) => socket.write_all(text.as_bytes()).unwrap(),
                     Act::HangUp => {}
-                    // Until the client gives up and closes.
+                    // Block until the client gives up and closes the connection.
                     Act::Silence => drop(socket.read(&mut [0]).unwrap_or(0)),
                 }
             }
@@ -48,7 +48,7 @@ impl Script {
     }
 }
 
-/// Head and as much body as it announces.
+/// Reads a request's headers and as much body as `Content-Length` announces.
 fn read_request(socket: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     loop {

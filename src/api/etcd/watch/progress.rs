@@ -1,10 +1,12 @@
-//! The watches of one stream, and what they have said when the client asked how far they are.
+//! Tracks the watches of one stream, and collects their answers to the client's progress requests.
 //!
-//! A round of asking ends when every watch has said that it is at least as far as the store was when the
-//! round began; asked again meanwhile, another follows. A watch whose start is still to come says nothing,
-//! so that the round waits for it. Clients take the answer as the place where each watch is. So those that are up
-//! with the store count as they stand at the end of the round, and if a watch has told of something newer than
-//! another has said, all are asked again.
+//! A request starts a round. The round ends when every watch has reported at least the revision that the store had when
+//! it began. A request during a round queues another round. A watch that starts at a future revision does not report,
+//! so the round waits for it.
+//!
+//! Clients take the result as the position of every watch. So watches that have caught up with the store count with
+//! their position at the end of the round. If one watch has sent an event newer than another's reported position, the
+//! round is repeated.
 
 use crate::env::Signal;
 use crate::model::Revision;
@@ -17,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     inner: Mutex<Inner>,
-    /// The newest revision that a change was told of.
+    /// The newest revision for which any watch has sent a change.
     newest: AtomicI64,
 }
 
@@ -28,7 +30,7 @@ struct Inner {
     round: Option<Round>,
 }
 
-/// Rung for a watch that is to say how far it is, or to end.
+/// Wakes a watch to report its progress, or to end.
 #[derive(Debug, Default)]
 pub(super) struct Bell {
     rung: Signal,
@@ -70,18 +72,18 @@ enum Answer {
 
 #[derive(Debug)]
 struct Round {
-    /// The store's revision when it began.
+    /// The store's revision when the round began.
     from: Revision,
-    /// How many have not answered yet.
+    /// How many watches have not reported yet.
     awaited: usize,
     again: bool,
 }
 
-/// What a watch's word on its progress was good for.
+/// How a watch's progress report affected the current round.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Told {
     NotAsked,
-    /// It is not as far as the question.
+    /// The watch has not yet reached the round's revision.
     NotYet,
     Noted,
 }
@@ -91,7 +93,8 @@ impl Watches {
         self.inner.lock().watches.len()
     }
 
-    /// The id of a new watch: the client's, if it gives one, or the next free; `None` if that is taken.
+    /// Picks a new watch's id: the client's if it gives one, or else the next free one. Returns `None` if the client's
+    /// id is taken.
     pub(super) fn choose(&self, asked: i64) -> Option<i64> {
         let mut inner = self.inner.lock();
         if asked != 0 {
@@ -114,7 +117,7 @@ impl Watches {
         inner.watches.insert(id, Entry { bell, ended, answer });
     }
 
-    /// Tells a watch to end; the token says when it has.
+    /// Asks a watch to end. The returned token is cancelled once it has ended.
     pub(super) fn cancel(&self, id: i64) -> Option<CancellationToken> {
         let inner = self.inner.lock();
         let entry = inner.watches.get(&id)?;
@@ -130,7 +133,7 @@ impl Watches {
         }
     }
 
-    /// Begins a round, or has another follow the one under way.
+    /// Starts a round, or queues one if a round is running.
     pub(super) fn ask(&self, revision: Revision) {
         let mut inner = self.inner.lock();
         match &mut inner.round {
@@ -153,13 +156,13 @@ impl Watches {
         }
     }
 
-    /// A change of this revision is told.
+    /// Records that a change at this revision is being sent.
     pub(super) fn tell(&self, revision: Revision) {
         self.newest.fetch_max(revision, Ordering::Relaxed);
     }
 
-    /// If the round is over: how far all of them are, of which those that are up with the store are where `standing`
-    /// says. It is told once.
+    /// Returns the lowest position of all watches, once, when the round is over. `standing` gives the watches that have
+    /// caught up with the store, and the revision that they have reached.
     pub(super) fn settled(&self, standing: impl FnOnce() -> (Revision, BTreeSet<i64>)) -> Option<Revision> {
         let mut inner = self.inner.lock();
         let round = inner.round.as_ref().filter(|round| round.awaited == 0 && round.from < Revision::MAX)?;
@@ -179,13 +182,13 @@ impl Watches {
             entry.answer = Answer::NotAsked;
         }
         if again {
-            // Begun by `again`, once the answer of this round is on its way.
+            // This is a placeholder. `again` starts the real round once this round's response is queued.
             inner.round = Some(Round { from: Revision::MAX, awaited: 0, again: true });
         }
         Some(least.unwrap_or(from))
     }
 
-    /// Begins the round that was asked for during the one before.
+    /// Starts the round that was queued during the previous one.
     pub(super) fn again(&self, revision: Revision) {
         let mut inner = self.inner.lock();
         if inner.round.as_ref().is_some_and(|round| round.from == Revision::MAX) {
@@ -257,7 +260,7 @@ mod tests {
         assert_eq!(settled(&watches), None);
     }
 
-    /// Asked at 5, where the first is; then a change at 7 is told, and the second is there.
+    /// Starts a round at 5. The first watch reports 5, then a change at 7 is sent, and the second reports 7.
     fn overtaken() -> Watches {
         let watches = Watches::default();
         add(&watches, 0);

@@ -1,7 +1,7 @@
-//! What a watch stream has still to say: bounded in answers and in bytes, in the order in which it was put in.
+//! The outgoing queue of a watch stream. It keeps the order of responses, and is bounded by count and by bytes.
 //!
-//! Whoever takes out first lets those who are about to put in do so: a change that many watches of a stream tell
-//! travels in a few frames then, instead of one, and a system call, for each.
+//! The consumer yields to the producers before it drains the queue. A change that many watches report then goes out in
+//! a few frames, instead of one frame and one system call per watch.
 
 use super::super::Answers;
 use super::super::pb::etcdserverpb as pb;
@@ -14,23 +14,23 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// A semaphore counts in `u32`.
+/// The bytes per semaphore permit, because permits are counted in `u32`.
 const UNIT_BYTES: usize = 1024;
 const UNITS: usize = WATCH_ANSWERS_AHEAD_BYTES / UNIT_BYTES;
 
-/// An answer, with its share of the room until it is taken.
+/// A response, with the permits that it holds until it is dequeued.
 type Said = (Result<pb::WatchResponse, Status>, Option<OwnedSemaphorePermit>);
 
 #[derive(Debug, Clone)]
 pub(super) struct Out {
     said: mpsc::Sender<Said>,
     room: Arc<Semaphore>,
-    /// Who waits for room: nobody overtakes them.
+    /// The number of senders waiting for room. No other sender may overtake them.
     waiting: Arc<AtomicUsize>,
     stopping: CancellationToken,
 }
 
-/// One more that waits, until it is dropped.
+/// Counts one waiting sender until it is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl<'a> Waiting<'a> {
@@ -46,12 +46,12 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// A queue, and what comes out of it. Nobody waits for room from the end of the member on.
+/// Creates a queue and its output stream. Senders stop waiting for room when the member shuts down.
 pub(super) fn queue(stopping: CancellationToken) -> (Out, Answers<pb::WatchResponse>) {
     let (said, taken) = mpsc::channel(WATCH_ANSWERS_AHEAD);
     let gathered = stream::unfold(taken, |mut taken: mpsc::Receiver<Said>| async move {
         let first = taken.recv().await?;
-        // Behind those who were woken by the same change.
+        // Let the other watches that the same change woke enqueue first.
         tokio::task::yield_now().await;
         let mut answers = vec![first];
         while let Ok(said) = taken.try_recv() {
@@ -64,20 +64,20 @@ pub(super) fn queue(stopping: CancellationToken) -> (Out, Answers<pb::WatchRespo
 }
 
 impl Out {
-    /// Waits for room; false if the client, or the member, has gone.
+    /// Enqueues a response, waiting for room. Returns false if the client is gone or the member is shutting down.
     pub(super) async fn send(&self, answer: pb::WatchResponse) -> bool {
-        // As a rule there is room.
+        // Usually there is room.
         let Some(answer) = self.send_now(answer) else { return true };
         let _waiting = Waiting::new(&self.waiting);
         let waiting = async {
-            // What is not taken any more is dropped, with its share: nobody waits for a client that has gone.
+            // If the client disconnects, queued responses are dropped with their permits, so this cannot wait forever.
             let share = Arc::clone(&self.room).acquire_many_owned(units(&answer)).await.ok()?;
             self.said.send((Ok(answer), Some(share))).await.ok()
         };
         self.stopping.run_until_cancelled(waiting).await.flatten().is_some()
     }
 
-    /// The answer back if there is no room, or others wait for it.
+    /// Enqueues a response without waiting. Returns it if there is no room or other senders are waiting.
     pub(super) fn send_now(&self, answer: pb::WatchResponse) -> Option<pb::WatchResponse> {
         if self.waiting.load(Ordering::Relaxed) > 0 {
             return Some(answer);
@@ -88,12 +88,12 @@ impl Out {
         None
     }
 
-    /// A last word; a client that takes nothing is not waited for.
+    /// Enqueues a final error. Does not wait for a client that has stopped reading.
     pub(super) fn say_last(&self, status: Status) {
         self.said.try_send((Err(status), None)).ok();
     }
 
-    /// The client has gone.
+    /// Completes when the client has disconnected.
     pub(super) async fn closed(&self) {
         self.said.closed().await;
     }
@@ -175,7 +175,7 @@ mod tests {
         out.closed().await;
     }
 
-    /// Those who speak at the same moment are heard together.
+    /// Responses that are sent at the same moment come out in one batch.
     #[tokio::test]
     async fn what_is_said_at_one_moment_comes_out_together() {
         let (out, mut answers) = queue(CancellationToken::new());

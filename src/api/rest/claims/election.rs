@@ -30,7 +30,7 @@ const OBSERVE: Names = Names { allowed: &[&["bookmarks", "format"], READ, NAMESP
 
 const BOOKMARKS: Duration = Duration::from_secs(5);
 
-/// `GET /v1/elections/{name}`: the ETag is the leader's token.
+/// Handles `GET /v1/elections/{name}`. The ETag is the leader's token.
 pub(crate) async fn watch_leader(call: &mut Call) -> Outcome {
     let query = call.query(&WATCH)?;
     let of = read_name(call, ClaimKind::Election)?;
@@ -61,7 +61,7 @@ pub(crate) async fn watch_leader(call: &mut Call) -> Outcome {
     Ok(answered)
 }
 
-/// `PUT …/claims/{lease}`: the value as it is, or as a member of a JSON body.
+/// Handles `PUT …/claims/{lease}`. The value is the raw body, or a field of a JSON body.
 pub(crate) async fn proclaim(call: &mut Call) -> Outcome {
     let query = call.query(&IN_NAMESPACE)?;
     let (of, lease) = read_name_and_lease(call, ClaimKind::Election)?;
@@ -92,7 +92,7 @@ enum Form {
     Events,
 }
 
-/// `GET …/{name}/observe`.
+/// Handles `GET …/{name}/observe`, which streams changes of leader.
 pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let query = call.query(&OBSERVE)?;
     let of = read_name(call, ClaimKind::Election)?;
@@ -109,7 +109,7 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let context = call.context(&query)?;
     let mut read = read_options(&query)?;
     let seen = seen_last(call)?;
-    // Who comes back is not told of a leader before the one that it has seen.
+    // A client that reconnects must not be sent a leader older than the last one it saw.
     if read.consistency != Consistency::Linearizable {
         read.min_revision = read.min_revision.max(seen);
     }

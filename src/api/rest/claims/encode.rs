@@ -73,7 +73,7 @@ pub(super) fn queue(json: &mut Writer, queue: &ClaimQueue) {
     json.close();
 }
 
-/// Refuses a claim that another holds, and says who that is and how many are waiting.
+/// Builds the error for a claim that could not be acquired. It names the holder and the number of waiters.
 pub(super) fn refusal(kind: ClaimKind, holder: Option<&Claim>, waiting: u64, waited_ms: u64) -> Problem {
     let code = if kind == ClaimKind::Election { Code::LeaderExists } else { Code::LockHeld };
     let detail = match holder {

@@ -1,7 +1,7 @@
-//! `POST …/{name}/hold`: a claim for as long as the connection lives, told line by line.
+//! `POST …/{name}/hold`: holds a claim for as long as the connection is open, and streams its state.
 //!
-//! Invariants: each line is the claim as it stands, the last one a problem if the claim ended; a client
-//! that goes away, or reads nothing, holds no longer than its lease.
+//! Invariants: each line is the claim's current state. If the claim ends, the last line is a problem. A client that
+//! disconnects or stops reading keeps the claim no longer than its lease.
 
 use super::encode;
 use super::request::{Asked, query_names, read_name, read_request};
@@ -80,7 +80,7 @@ impl Telling {
     }
 }
 
-/// What a stream says instead of a status once its head is sent.
+/// Writes a problem as a line of the stream, because the status code has already been sent.
 pub(super) fn problem_line(json: &mut Writer, problem: &Problem, request_id: &str) {
     let around = Around { mutates: false, revision: None, request_id, pretty: false };
     json.open();

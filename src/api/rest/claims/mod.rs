@@ -1,5 +1,5 @@
-//! Locks, semaphores and elections: `/v1/locks`, `/v1/semaphores`, `/v1/elections`. One set of handlers,
-//! told which kind by the route.
+//! Locks, semaphores and elections: `/v1/locks`, `/v1/semaphores`, `/v1/elections`. They share one set of handlers, and
+//! the route passes in the kind.
 
 mod election;
 mod encode;

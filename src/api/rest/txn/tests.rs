@@ -1,4 +1,4 @@
-//! Transactions as JSON: the documented example, each form of a compare, and what is refused.
+//! Tests of JSON transactions: the documented example, each form of compare, and invalid input.
 
 use super::*;
 use crate::api::problem::Around;

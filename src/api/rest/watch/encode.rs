@@ -1,7 +1,7 @@
-//! What a watch says, as JSON lines or server-sent events: the same objects in both.
+//! Encodes watch events as JSON lines or server-sent events. The objects are the same in both.
 //!
-//! Invariant: a line that is not the last of its revision says `partial`, and only a line after which
-//! a stream may be resumed has an event id.
+//! Invariant: every line but the last of a revision is marked `partial`. A line has an event id only if the stream can
+//! be resumed after it.
 
 use super::super::dto::{self, Values};
 use crate::api::json::Writer;
@@ -15,7 +15,7 @@ pub(super) enum Format {
     Ndjson,
 }
 
-/// What of an event is shown.
+/// Selects which parts of an event are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shape {
     pub(super) values: bool,
@@ -59,7 +59,8 @@ impl Lines {
         }
     }
 
-    /// `bookmark` and `synced` are points to resume at; `reset` is not, until its listing is complete.
+    /// Writes a marker line. A client can resume at `bookmark` and `synced`, but not at `reset`, whose listing is still
+    /// to come.
     pub(super) fn mark(&mut self, kind: &str, revision: Revision) {
         let id = (kind != "reset").then_some(revision);
         self.line(kind, id, |json| json.int("revision", revision));
@@ -93,7 +94,7 @@ impl Lines {
     }
 }
 
-/// An entry that was there before the first change, as an item of a list.
+/// Writes an entry of the initial listing as an array item.
 pub(super) fn initial(json: &mut Writer, kv: &KeyValue, shape: Shape) {
     json.open();
     json.text("type", "put");
@@ -101,7 +102,7 @@ pub(super) fn initial(json: &mut Writer, kv: &KeyValue, shape: Shape) {
     json.close();
 }
 
-/// The events of one revision, as items of a list.
+/// Writes the events of one revision as array items.
 pub(super) fn items(json: &mut Writer, change: &Change, shape: Shape) {
     let count = change.events.events.len();
     for (at, event) in change.events.events.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! A watch as one answer: the first changes there are, or none when the wait is over; in either case
-//! the revision to ask on from.
+//! Long-polling. Responds with the first available changes, or with none when the wait ends. Either way, the response
+//! has the revision to continue from.
 
 use super::super::kv::TENURE_WAIT_MS;
 use super::encode::{Shape, initial, items};
@@ -14,7 +14,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     pub(super) wait: Duration,
-    /// Events; whole revisions are given, so that the last one may pass it.
+    /// The maximum number of events. Revisions are never split, so the last one may exceed it.
     pub(super) limit: u64,
 }
 
@@ -38,9 +38,9 @@ pub(super) async fn answer(
     let first = tokio::time::timeout(bounds.wait, stream.next()).await;
     let first = match first {
         Ok(first) => Some(first),
-        // A start in the future has nothing to say yet, not even how far it is.
+        // A watch that starts at a future revision has no progress to report yet.
         Err(_) if stream.progress().is_none() => None,
-        // However short the wait was: what is at hand is given.
+        // However short the wait was, return the events that are already available.
         Err(_) => {
             stream.request_progress();
             Some(stream.next().await)
@@ -74,7 +74,7 @@ fn too_much() -> Failure {
     Rejection::Invalid { field: "initial".to_owned(), problem: problem.to_owned() }.into()
 }
 
-/// The first changes and whatever is at hand behind them, up to the bounds.
+/// Collects the first changes and any that are available after them, up to the limits.
 async fn gather(
     stream: &mut WatchStream,
     first: Option<WatchStep>,
@@ -96,12 +96,12 @@ async fn gather(
                     gathered.revision = Some(change.events.revision);
                 }
             }
-            // Nothing is at hand any more, and this is how far that holds.
+            // No more events are available up to this revision.
             Some(WatchStep::Progress(revision)) => {
                 gathered.revision = Some(revision);
                 return Ok(());
             }
-            // What was gathered is whole: the next poll is told what comes after it.
+            // The collected events are complete. The next poll will report the failure.
             Some(WatchStep::Failed(_)) | None if gathered.events > 0 => return Ok(()),
             Some(WatchStep::Failed(failure)) => return Err(failure),
             None => return Err(Failure::not_proposed(Why::ShuttingDown)),
@@ -112,7 +112,7 @@ async fn gather(
                     return Err(too_much());
                 }
             }
-            // The state is an answer by itself, however long it was to be waited.
+            // The initial state is a complete response, so do not wait for changes.
             Some(WatchStep::Synced(revision)) => {
                 gathered.revision = Some(revision);
                 return Ok(());

@@ -1,5 +1,5 @@
-//! A watch as a stream of lines, as fast as its reader takes them: the next step is asked for when the
-//! one before has gone to the connection.
+//! Serves a watch as a stream of lines, with backpressure. The next step is requested only after the previous one has
+//! been handed to the connection.
 
 use super::super::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use super::encode::{Format, Lines, Shape};
@@ -27,7 +27,7 @@ pub(super) struct Manner {
 pub(super) async fn open(call: &mut Call, context: &Context, request: WatchRequest, manner: Manner) -> Outcome {
     let answer = call.service.watches().open(context, request).await?;
     answer.body.is_read_from(client(&call.parts.extensions));
-    // In a box: a stream is kept by a future, which would hold it twice, and there may be very many.
+    // Boxed, because the future that owns it would otherwise hold it twice, and there may be very many watches.
     let lines = Box::new(Open {
         stream: answer.body,
         manner,
