@@ -1,21 +1,22 @@
-//! A URL where HTTP/2 has an authority: so etcdctl 3.4 asks single endpoints, also those that it takes from the list of
-//! members. The library that reads HTTP/2 resets such a call before anybody sees it. Nothing here goes by a call's
-//! authority, so the first head of a connection gets another one of the same length, in whichever code it is written;
-//! later heads refer to it.
+//! Works around clients that send a URL as the HTTP/2 `:authority`. etcdctl 3.4 does so when it calls single endpoints,
+//! including those from the member list. The HTTP/2 library resets such a call before any handler sees it. Nothing here
+//! depends on the authority, so we rewrite it in the connection's first HEADERS frame to a value of the same length,
+//! whether it is plain or Huffman-coded. Later frames refer back to that value.
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEAD: usize = 9;
 const HEADERS: u8 = 1;
 const NAME: &[u8] = b":authority";
-/// What stands before a value whose name is the first of HPACK's table: with and without being remembered.
+/// The bytes that can precede a value named by HPACK's first table entry (`:authority`), with and without indexing.
 const FIRST_NAME: [u8; 3] = [0x41, 0x01, 0x11];
 
-/// `http`, `https` and `://` in the code of RFC 7541, with their lengths in bits; and as long as the last, `x--`.
+/// `http`, `https` and `://` in the Huffman code of RFC 7541, with their lengths in bits. `INSTEAD` is `x--`, which has
+/// the same length as `://`.
 const SCHEMES: [(u64, u32); 2] = [(0b10_0111_0100_1010_0110_1011, 22), (0b100_1110_1001_0100_1101_0110_1000, 27)];
 const BEHIND: (u64, u32) = (0b101_1100_0110_0001_1000, 19);
 const INSTEAD: u64 = 0b111_1001_0101_1001_0110;
 
-/// Looks at what a client sends until its first head has passed.
+/// Scans a client's bytes up to the end of its first HEADERS frame.
 #[derive(Debug)]
 pub(super) struct Authority {
     /// Bytes until the next frame begins.
@@ -28,7 +29,8 @@ impl Authority {
         Self { ahead: PREFACE.len(), is_head: false }
     }
 
-    /// Mends what has arrived; true once there is nothing more to do. A head that arrives in pieces is let through.
+    /// Rewrites the authority in `bytes`, in place. Returns true once there is nothing more to do. A HEADERS frame that
+    /// is split across reads is left unchanged.
     pub(super) fn mend(&mut self, mut bytes: &mut [u8]) -> bool {
         loop {
             if bytes.len() < self.ahead {
@@ -105,7 +107,7 @@ mod tests {
         assert_eq!(mended(b"http://127.0.0.1:2379", 0), b"httpx--127.0.0.1:2379");
         assert_eq!(mended(b"https://a:1", 0), b"httpsx--a:1");
         assert_eq!(mended(b"127.0.0.1:2379", 0), b"127.0.0.1:2379");
-        // `http://127.0.0.1:2379` in HPACK's code, as etcdctl writes it.
+        // `http://127.0.0.1:2379` in HPACK's Huffman code, as etcdctl sends it.
         let coded = [0x9d, 0x29, 0xae, 0xe3, 0x0c, 0x04, 0x4e, 0xae, 0x05, 0xc0, 0xb8, 0x6e, 0x09, 0x97, 0x5f];
         let expected = bits(&coded, 22, 0b111_1001_0101_1001_0110, 19);
         assert_eq!(mended(&coded, 0x80), expected);

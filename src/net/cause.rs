@@ -1,9 +1,9 @@
-//! What an error comes from in the end: libraries wrap what the system said in layers that say less.
+//! Finds the root cause of an error. Libraries wrap the system's error in layers that are less informative.
 
 use super::tls::explain;
 use std::error::Error;
 
-/// The innermost error's words; why TLS failed, if it did.
+/// Returns the innermost error's message, or an explanation if the error is a TLS failure.
 #[must_use]
 pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut cause = error;

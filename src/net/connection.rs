@@ -1,8 +1,8 @@
-//! What one connection does over time, kept without a clock read or a timer per request.
+//! Tracks a connection's activity without a clock read or a timer per request.
 //!
-//! hyper's own head timeout also runs while a kept-alive connection is idle, and costs a timer for
-//! each request. Here the socket notes what happens as flags; the connection's task looks at them
-//! once per tick, and arms a short timer only for a request head that did not arrive at once.
+//! hyper's own header timeout also runs while a keep-alive connection is idle, and costs a timer for each request. Here
+//! the socket records activity in flags. The connection's task checks them once per tick, and starts a short timer only
+//! for a request head that did not arrive in one piece.
 
 use super::authority::Authority;
 use super::share::Share;
@@ -17,24 +17,24 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The client's connection preface of HTTP/2 (RFC 9113 §3.4); its first line is enough to tell.
+/// The first line of the HTTP/2 client preface (RFC 9113 §3.4), which is enough to detect HTTP/2.
 const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
 
-/// An answer's extension: its connection ends once what was sent has not been acknowledged for this long, as
-/// the end of the connection means something. It stays so for the rest of the connection.
+/// A response extension that closes the connection once sent data has gone unacknowledged for this long. It is for
+/// responses where a lost connection must be noticed, and applies for the rest of the connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Vanishing(pub Duration);
 
-/// A request's extension: the address that its connection came from.
+/// A request extension: the client's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Client(pub IpAddr);
 
-/// A request's extension: so many connections have requests under way that there is no place for this one's. Only what
-/// is answered at once may be asked here.
+/// A request extension that marks a request as over the port's limits on busy connections or open requests. Only
+/// requests that are answered immediately may be served.
 #[derive(Debug, Clone, Copy)]
 pub struct NoPlace;
 
-/// Shared by a connection's socket, its requests and its task.
+/// State shared by a connection's socket, its requests and its task.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     /// Bytes arrived while no request was being served, and no request has begun since.
@@ -43,19 +43,19 @@ pub(super) struct Activity {
     multiplexed: AtomicBool,
     /// A write is waiting for the peer to take bytes.
     write_blocked: AtomicBool,
-    /// `Vanishing` in milliseconds, until the socket has taken it over; 0 is nothing.
+    /// The `Vanishing` timeout in milliseconds, until the socket has applied it. 0 means none.
     vanishing_ms: AtomicU32,
     leaving: AtomicBool,
-    /// Requests whose answer has not been handed over completely.
+    /// The number of requests whose response has not been handed over completely.
     in_flight: AtomicU32,
-    /// The requests under way found no place.
+    /// The limit on busy connections was already reached when this one became busy.
     crowded: AtomicBool,
-    /// Grows with every read and write that moved bytes.
+    /// Increases with every read and write that moved bytes.
     moved: AtomicU64,
     share: Share,
-    /// In connections that had come when it was last used.
+    /// The port's count of arrivals when this connection was last used.
     idle_since: AtomicU64,
-    /// It began like a handshake of TLS, where there is none.
+    /// The first byte looked like a TLS handshake, on a port without TLS.
     speaks_tls: AtomicBool,
 }
 
@@ -69,17 +69,17 @@ impl Activity {
         self.idle_since.store(self.share.arrivals(), Relaxed);
     }
 
-    /// Smaller is earlier.
+    /// Returns a logical timestamp of the last use. Smaller is earlier.
     pub(super) fn idle_since(&self) -> u64 {
         self.idle_since.load(Relaxed)
     }
 
-    /// It has no request under way.
+    /// Whether no request is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.load(Relaxed) == 0
     }
 
-    /// Its requests may last; see `NoPlace`.
+    /// Whether the connection may serve long-running requests; see `NoPlace`.
     pub(super) fn has_place(&self) -> bool {
         !self.crowded.load(Relaxed)
     }
@@ -96,27 +96,28 @@ impl Activity {
         !self.multiplexed.load(Relaxed)
     }
 
-    /// The connection is about to end.
+    /// Marks the connection as about to close.
     pub(super) fn leave(&self) {
         self.leaving.store(true, Relaxed);
     }
 
-    /// The client must be told by the answer that nothing follows it; HTTP/2 has a frame for that.
+    /// Whether the response must carry `Connection: close`. HTTP/2 has a frame for that instead.
     pub(super) fn answers_last(&self) -> bool {
         self.leaving.load(Relaxed) && self.is_http1()
     }
 
-    /// The next request may be on its way, and HTTP/1 has no way to turn it back.
+    /// Whether this is an idle HTTP/1 connection. Its next request may be on the way, and HTTP/1 cannot refuse it
+    /// cleanly.
     pub(super) fn awaits_request(&self) -> bool {
         self.is_http1() && self.is_idle()
     }
 
-    /// Takes effect with the next bytes that are sent.
+    /// Sets the timeout for unacknowledged data. It takes effect with the next write.
     pub(super) fn notice_within(&self, Vanishing(within): Vanishing) {
         self.vanishing_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
     }
 
-    /// One request's share in the connection, until dropped.
+    /// Counts a request as in flight until the guard is dropped.
     pub(super) fn begin_request(self: &Arc<Self>) -> InFlight {
         self.head_open.store(false, Relaxed);
         if self.in_flight.fetch_add(1, Relaxed) == 0 {
@@ -133,7 +134,7 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
-    /// There are not too many requests at this port, whose they may be.
+    /// Whether this request is within the port's limit on open requests, counted across all clients.
     pub(super) fn has_place(&self) -> bool {
         self.has_place
     }
@@ -149,7 +150,7 @@ impl Drop for InFlight {
     }
 }
 
-/// Counts quiet ticks: what `Activity` showed at the last tick, and for how long it has not changed.
+/// Counts the ticks for which a connection has moved no bytes.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
     seen: u64,
@@ -164,7 +165,7 @@ pub(super) struct Patience {
 }
 
 impl Silence {
-    /// True if the connection has used up its patience.
+    /// Records a tick. Returns true if the connection has been silent for too long.
     pub(super) fn tick(&mut self, activity: &Activity, patience: Patience) -> bool {
         let moved = activity.moved.load(Relaxed);
         if moved != self.seen {
@@ -176,20 +177,20 @@ impl Silence {
         if activity.write_blocked.load(Relaxed) {
             return self.ticks >= patience.stalled_ticks;
         }
-        // A request being served may be quiet for long: a blocking read, a watch without events.
-        // How fast its body must arrive is the business of who reads it.
+        // A request being served may be quiet for long: a blocking read, a watch without events. The code that reads a
+        // request body enforces its own timeout.
         activity.is_idle() && self.ticks >= patience.idle_ticks
     }
 }
 
-/// A socket that notes what happens on it.
+/// A socket that records its reads and writes in `Activity`.
 #[derive(Debug)]
 pub(super) struct Socket<S> {
     inner: S,
     activity: Arc<Activity>,
     /// How many bytes of the HTTP/2 preface have matched so far; `None` once it is decided.
     preface: Option<usize>,
-    /// Until its first head has passed, and only for HTTP/2.
+    /// Rewrites a URL in `:authority`. `None` after the first HEADERS frame, or if the peer does not speak HTTP/2.
     authority: Option<Authority>,
     written: bool,
 }
@@ -222,7 +223,7 @@ impl<S> Socket<S> {
         }
     }
 
-    /// Before a write, so that it holds for what is written.
+    /// Applies a pending `Vanishing` timeout before a write, so that it covers the bytes written.
     fn before_write(&self) -> io::Result<()>
     where
         S: Noticing,
@@ -277,10 +278,10 @@ impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
         result
     }
 
-    /// HTTP/2 asks first before it has written anything, and then decides below which size it copies frames
-    /// together, to write many at once: 256 bytes where writes are vectored, 1,024 where they are not. Most
-    /// answers and events lie between, and would cost a system call each. Later it asks for each write, and there
-    /// a large frame is worth a vectored one.
+    /// The HTTP/2 library first calls this before it has written anything, to choose the size below which it copies
+    /// frames into one buffer: 256 bytes if writes are vectored, 1,024 if not. Most responses and events lie between
+    /// the two and would cost a system call each, so that call returns false. Later calls come once per write, where a
+    /// large frame benefits from a vectored write.
     fn is_write_vectored(&self) -> bool {
         let asks_for_copying = self.activity.multiplexed.load(Relaxed) && !self.written;
         self.inner.is_write_vectored() && !asks_for_copying
@@ -295,7 +296,7 @@ impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
     }
 }
 
-/// An answer's body that keeps its request in flight until it has been handed over.
+/// A response body that keeps its request in flight until the body has been handed over.
 #[derive(Debug)]
 pub(super) struct Counted<B> {
     pub(super) inner: B,
@@ -364,7 +365,7 @@ mod tests {
         assert!(activity.head_is_open());
     }
 
-    /// Small frames of HTTP/2 are copied together, so that they share a system call.
+    /// Small HTTP/2 frames are copied into one buffer, so that they share a system call.
     #[tokio::test]
     async fn http2_copies_small_frames_and_writes_large_ones_vectored() {
         use tokio::io::AsyncWriteExt;

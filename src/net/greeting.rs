@@ -1,7 +1,7 @@
-//! What comes before the first request: whether the client speaks TLS, the handshake, and whom its certificate names.
+//! Connection setup before the first request: TLS detection, the handshake, and reading the client's certificate.
 //!
-//! Invariants: it is bounded in time; a client that speaks no TLS where it must is let through to be told so, and is
-//! never served; why somebody was refused is said once in the log.
+//! Invariants: setup is bounded in time; a plaintext client on a TLS-only port is let through to receive an error, but
+//! is never served; the reason for a refusal is logged once.
 
 use super::limits::Limits;
 use super::quiet::Quiet;
@@ -17,28 +17,28 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a client that was refused may take to read why.
+/// How long a refused client has to read the reason.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// A request's extension: its client must speak TLS, and does not.
+/// A request extension that marks a plaintext request on a port that requires TLS.
 #[derive(Debug, Clone, Copy)]
 pub struct Unprotected;
 
-/// A request's extension: it came by TLS.
+/// A request extension that marks a request received over TLS.
 #[derive(Debug, Clone, Copy)]
 pub struct Encrypted;
 
-/// A request's extension: the host that its connection asked for in the handshake.
+/// A request extension: the host name that the client sent in the TLS handshake (SNI).
 #[derive(Debug, Clone)]
 pub struct ServerName(pub Arc<str>);
 
-/// A client that has been let in.
+/// A connection that has completed setup.
 pub(super) struct Greeted {
     pub(super) wire: Wire,
     pub(super) certificate: Option<Certificate>,
     pub(super) is_unprotected: bool,
     pub(super) host: Option<ServerName>,
-    /// Ends once its certificate is revoked.
+    /// Completes when the client's certificate is revoked.
     pub(super) revocation: BoxFuture<'static, ()>,
 }
 
@@ -54,7 +54,7 @@ impl Greeted {
     }
 }
 
-/// `None`: the client has gone, or was refused.
+/// Detects TLS and runs the handshake. Returns `None` if the client disconnected, timed out or was refused.
 pub(super) async fn greet(
     stream: TcpStream,
     client: IpAddr,
@@ -63,7 +63,7 @@ pub(super) async fn greet(
     quiet: &Quiet,
 ) -> Option<Greeted> {
     let Some(tls) = tls else { return Some(Greeted::plain(stream, false)) };
-    // Where nothing but TLS is taken, nobody has a reason to wait with it.
+    // On a TLS-only port, a client has no reason to delay its handshake.
     let within = if tls.takes_plaintext() { limits.idle_timeout } else { limits.head_timeout };
     match timeout(within, begins_handshake(&stream)).await {
         Ok(Ok(true)) => {}
@@ -102,7 +102,8 @@ pub(super) async fn greet(
     }
 }
 
-/// A connection that is closed with something unread is reset, and the client does not read why.
+/// Drains the connection before closing it. Closing with unread data resets it, and the client would miss the reason
+/// for the refusal.
 async fn see_off(mut stream: TcpStream) {
     let mut unread = [0; 1_024];
     if stream.shutdown().await.is_ok() {

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-/// What a listener allows its peers.
+/// A listener's size limits and timeouts.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// `places` tells who gets one.
+    /// The maximum number of open connections. `places` decides which ones to keep.
     pub connections_max: usize,
     /// Requests that one HTTP/2 connection may have open.
     pub streams_max: u32,
     pub head_bytes_max: usize,
     pub headers_max: usize,
-    /// From the first byte of a request's head to its last.
+    /// The time allowed from the first byte of a request head to its last.
     pub head_timeout: Duration,
-    /// Without a request.
+    /// How long a connection may stay open without a request.
     pub idle_timeout: Duration,
-    /// Without the peer taking a byte of its answer.
+    /// How long the peer may go without reading a byte of its response.
     pub stall_timeout: Duration,
 }

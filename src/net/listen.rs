@@ -31,42 +31,42 @@ use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// A tick of the idle watch; see `connection`.
+/// The interval of the idle check; see `connection`.
 const TICK: Duration = Duration::from_secs(30);
-/// Connections that the kernel holds until they are accepted. Beyond it a client's first packets are
-/// dropped, and it tries again 0.2 to 1 s later: a burst of some hundred clients must not meet that.
+/// The number of connections that the kernel queues until they are accepted. Beyond it, a client's first packets are
+/// dropped and it retries 0.2 to 1 s later. A burst of a few hundred clients must fit.
 const BACKLOG: u32 = 4096;
-/// Keep-alive probes of TCP, for connections on which nothing is said.
+/// TCP keep-alive timing for silent connections.
 const PROBE_AFTER: Duration = Duration::from_secs(30);
 const PROBE_EVERY: Duration = Duration::from_secs(10);
-/// Of an HTTP/2 request, which may bring more than one of HTTP/1: etcd's clients send 20 kB of metadata.
+/// The header size limit for HTTP/2. It may exceed that of HTTP/1, because etcd's clients send 20 kB of metadata.
 const H2_HEAD_BYTES_MAX: usize = 32 << 10;
 const H2_STREAM_WINDOW: u32 = 256 << 10;
 const H2_CONNECTION_WINDOW: u32 = 1 << 20;
-/// An HTTP/2 peer is asked this often whether it lives, and has this long to say so.
+/// How often an HTTP/2 peer is pinged, and how long it has to respond.
 const H2_PING_INTERVAL: Duration = Duration::from_secs(30);
 const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a connection that is to end waits for a request that its client may be sending just now. It is answered
-/// and told that it was the last: of one that meets a closed connection nobody would know what became of it.
+/// How long a closing connection waits for a request that its client may be sending right now. That request is answered
+/// with `Connection: close`. If it hit a closed connection, the client could not know its outcome.
 const FAREWELL: Duration = Duration::from_millis(50);
-/// How long it may take to end after that without a request under way: its peer may answer nothing.
+/// How long an idle connection may take to close after that, since its peer may never respond.
 const LINGER: Duration = Duration::from_secs(1);
-/// Connections of load balancers that have not said yet whose they are.
+/// The maximum number of load balancer connections that are still waiting for their PROXY header or for a slot.
 const INTRODUCTIONS_MAX: u32 = 1_024;
-/// How long an arrival waits for the place of another.
+/// How long a new connection waits for a slot to become free.
 const PLACE: Duration = Duration::from_secs(2);
 
-/// A request's extension: what the port that it came to was given a name for.
+/// A request extension: the name of the port that received the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Port(pub Arc<str>);
 
 /// A bound address, not yet accepting.
 #[derive(Debug)]
 pub struct Listener {
-    /// At least one.
+    /// Never empty.
     sockets: Vec<BoundSocket>,
-    /// Of the first.
+    /// The address of the first socket.
     address: SocketAddr,
     tls: Option<ServerTls>,
     proxies: Proxies,
@@ -96,20 +96,20 @@ impl Listener {
         })
     }
 
-    /// Also there; what comes to a port with a name tells it.
+    /// Also listens on `address`. Requests received there carry `port` as an extension.
     pub async fn and(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
         let sockets = Self::bind(address).await?.sockets.into_iter();
         self.sockets.extend(sockets.map(|bound| BoundSocket { port: port.clone(), ..bound }));
         Ok(self)
     }
 
-    /// Speaks TLS with those who connect from now on.
+    /// Uses TLS for new connections.
     #[must_use]
     pub fn with_tls(self, tls: Option<ServerTls>) -> Self {
         Self { tls, ..self }
     }
 
-    /// Believes these whose connections they pass on.
+    /// Trusts these load balancers to report the client's address.
     #[must_use]
     pub fn behind(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
@@ -120,16 +120,17 @@ impl Listener {
         Self { disconnect, ..self }
     }
 
-    /// With the port that was chosen, if 0 was asked for.
+    /// Returns the bound address, with the actual port if 0 was requested.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The same sockets for somebody else to serve: whoever accepts a connection has it.
+    /// Duplicates the listener so that another server can use the same sockets. A connection goes to whichever accepts
+    /// it first.
     ///
     /// # Errors
-    /// If the process has no descriptor left.
+    /// The process has no file descriptor left.
     pub fn again(&self) -> io::Result<Self> {
         let again = |BoundSocket { socket, port }: &BoundSocket| {
             let socket = std::net::TcpListener::from(socket.as_fd().try_clone_to_owned()?);
@@ -145,8 +146,8 @@ impl Listener {
         })
     }
 
-    /// Accepts until `stop` is cancelled, then lets open requests end for at most `drain`, then cuts
-    /// what is left. Returns when every connection is closed, and whether none had to be cut.
+    /// Accepts connections until `stop` is cancelled, gives open requests up to `drain` to finish, then cuts the rest.
+    /// Returns once every connection is closed: true if none had to be cut.
     pub async fn serve<H, F, B>(
         self,
         handler: H,
@@ -199,14 +200,14 @@ impl Listener {
             match accepted {
                 Ok(accepted) => admit(accepted, PLACE).await,
                 Err(error) => {
-                    // Out of file descriptors, most likely: accepting at once again would spin.
+                    // Most likely out of file descriptors. Retrying immediately would spin.
                     tracing::warn!(%error, "accept failed");
                     let pause = sleep(Duration::from_millis(50));
                     stop.run_until_cancelled(pause).await;
                 }
             }
         }
-        // The kernel has let these in, and their clients may have sent something.
+        // Serve the connections in the kernel's backlog, since their clients may already have sent a request.
         for BoundSocket { socket, port } in self.sockets {
             let Ok(socket) = socket.into_std() else { continue };
             let waiting = std::iter::from_fn(|| socket.accept().ok()).take(BACKLOG as usize);
@@ -217,7 +218,7 @@ impl Listener {
             }
         }
         let ended = async {
-            // An error is impossible, as nobody closes the semaphore.
+            // This cannot fail, because the semaphore is never closed.
             drop(introductions.acquire_many(INTRODUCTIONS_MAX).await);
             places.are_free().await;
         };
@@ -252,7 +253,7 @@ async fn accept(sockets: &[BoundSocket], turn: &mut usize) -> io::Result<Accepte
     .await
 }
 
-/// Reads which client a load balancer forwards this connection for.
+/// Reads the client's address from a load balancer's PROXY header.
 async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Shared) -> Option<Client> {
     match tokio::time::timeout(shared.limits.head_timeout, introduced(stream)).await {
         Ok(Ok(said)) => Some(said.map_or(proxy, |address| Client(address.to_canonical()))),
@@ -291,7 +292,7 @@ fn builder(limits: &Limits) -> Builder<TokioExecutor> {
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(limits.streams_max)
-        // Deadlines of clients that pass while this member stands still are no attack.
+        // Clients reset streams whose deadlines pass while this member is stalled. That is not an attack.
         .max_pending_accept_reset_streams(limits.streams_max as usize)
         .max_header_list_size(u32::try_from(limits.head_bytes_max.max(H2_HEAD_BYTES_MAX)).unwrap_or(u32::MAX))
         .initial_stream_window_size(H2_STREAM_WINDOW)
@@ -407,8 +408,8 @@ async fn connection<H, F, B>(
     .await;
 }
 
-/// A peer that has vanished is noticed even where nothing is sent to it, and one that takes nothing
-/// even where it still answers probes.
+/// Sets socket options that detect a vanished peer even on a silent connection, and a peer that answers probes but
+/// reads nothing.
 fn prepare(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
@@ -426,7 +427,7 @@ fn ticks(within: Duration) -> u32 {
 struct Watch {
     silence: Silence,
     patience: Patience,
-    /// Runs while a request's head has begun and not ended.
+    /// The timer for a request head that has only partly arrived.
     head: Option<Pin<Box<Sleep>>>,
     tick: Pin<Box<Sleep>>,
 }
@@ -505,7 +506,7 @@ mod tests {
         let mut kept = TcpStream::connect(served.address).await.unwrap();
         let mut silent = TcpStream::connect(served.address).await.unwrap();
         assert!(!ask(&mut kept).await.contains("connection: close"));
-        // Simulated time stands still while there is work.
+        // A busy task keeps simulated time from advancing.
         let busy = TaskSet::new();
         busy.spawn_until_stop("busy", async {
             loop {
@@ -523,7 +524,7 @@ mod tests {
     #[tokio::test]
     async fn who_was_let_in_by_the_kernel_is_answered() {
         let served = serve().await;
-        // On this one thread nothing is accepted before the next wait.
+        // The runtime has one thread, so nothing is accepted before the next await.
         let waiting: Vec<_> = (0..3).map(|_| std::net::TcpStream::connect(served.address).unwrap()).collect();
         served.stop.cancel();
         for client in waiting {

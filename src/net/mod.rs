@@ -1,9 +1,9 @@
-//! Listening, accepting and draining HTTP connections (rank 0): HTTP/1.1 and HTTP/2 on one port, with and without TLS;
-//! and dialling others.
+//! Listens for, accepts and drains HTTP connections (rank 0): HTTP/1.1 and HTTP/2 on one port, with and without TLS.
+//! Also dials outgoing connections.
 //!
-//! Invariants: the number of connections is bounded, and no client takes them all; a connection that
-//! is silent in the middle of a request's head, that stays idle, or that does not take its answer is
-//! closed; shutdown first lets requests finish, then cuts. It must not know routes, or anything else of the product.
+//! Invariants: the number of connections is bounded, and no client takes them all; a connection is closed if it stalls
+//! in the middle of a request head, stays idle, or does not read its response; shutdown first lets requests finish,
+//! then cuts connections. It must not know routes, or anything else about the product.
 
 mod authority;
 mod cause;
@@ -27,5 +27,5 @@ pub use proxies::Proxies;
 pub use quiet::Quiet;
 pub use wire::{Patience, Security, Wire};
 
-/// A connection as hyper takes it.
+/// A connection wrapped for hyper.
 pub type HyperWire = hyper_util::rt::TokioIo<Wire>;

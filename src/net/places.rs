@@ -1,8 +1,9 @@
-//! The places for connections at one port: who gives his up when a newcomer finds none, and whose requests find none.
+//! The connection slots ("places") of one port. Decides which idle connection to evict for a new one, and which
+//! requests are over the limit.
 //!
-//! Invariants: a connection with a request under way keeps its place; those with one are so few that a newcomer gets
-//! in, and those of one address so few that others can work; an arrival looks at a bounded number of others. It must
-//! not know what is asked.
+//! Invariants: a connection with a request in flight keeps its slot; busy connections are capped so that a new one can
+//! get in, and capped per address so that other clients can work; a new connection examines a bounded number of others.
+//! It must not know what the requests are.
 
 use super::connection::Activity;
 use super::share::{Address, Port, Share};
@@ -16,21 +17,21 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// One part of so many is kept for newcomers, and one for other addresses than the one that holds most.
+/// One slot in this many is reserved for new connections, and another for addresses other than the busiest.
 const PARTS: usize = 16;
-/// An arrival that needs a place looks at so many others, spread evenly over all: some microseconds' work.
+/// The number of connections sampled, evenly spread, to pick one to evict. This takes a few microseconds.
 const LOOKS: usize = 1_024;
-/// More than one, to make up for arrivals that found nobody.
+/// Evictions per new connection. More than one, to make up for arrivals that found nothing to evict.
 const GO_AT_ONCE: usize = 2;
 
-/// The places of one port.
+/// The connection slots of one port.
 #[derive(Debug)]
 pub(super) struct Places {
     most: usize,
     free: Arc<Semaphore>,
     port: Arc<Port>,
     table: Mutex<Table>,
-    /// The log has been told that places ran out, and there has not been much room since.
+    /// A warning that slots ran out has been logged. Cleared once fewer than half are in use.
     told: AtomicBool,
 }
 
@@ -39,7 +40,7 @@ struct Table {
     taken: Vec<Option<Occupant>>,
     vacant: Vec<usize>,
     addresses: HashMap<IpAddr, Arc<Address>>,
-    /// Those that were not asked to go.
+    /// The number of connections that have not been asked to close.
     staying: usize,
     looked: usize,
 }
@@ -53,14 +54,14 @@ struct Occupant {
     stays: bool,
 }
 
-/// A connection's place, until dropped.
+/// Holds a connection's slot until dropped.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Arc<Places>,
     number: usize,
     _counted: OwnedSemaphorePermit,
     pub(super) activity: Arc<Activity>,
-    /// Cancelled when the connection is to end.
+    /// Cancelled when the connection should close.
     pub(super) leave: CancellationToken,
 }
 
@@ -73,8 +74,8 @@ impl Places {
         Arc::new(Self { most, free, port: Arc::new(port), table, told: AtomicBool::new(false) })
     }
 
-    /// A place for a connection that ends with `stop`, if need be that of an idle one, which is asked to go and waited
-    /// for. `None`: nobody has gone in time.
+    /// Takes a slot for a connection that closes on `stop`. If needed, evicts an idle connection and waits for it to
+    /// close. Returns `None` if no slot became free in time.
     pub(super) async fn take(
         self: &Arc<Self>,
         client: IpAddr,
@@ -108,7 +109,7 @@ impl Places {
         }
     }
 
-    /// Once, until there has been room again.
+    /// Logs a warning once, and not again until enough slots have been freed.
     fn tell(&self, what_happens: &str, address: IpAddr, held: usize) {
         if !self.told.swap(true, Relaxed) {
             tracing::warn!(
@@ -120,10 +121,10 @@ impl Places {
         }
     }
 
-    /// Until all places are free.
+    /// Waits until all slots are free.
     pub(super) async fn are_free(&self) {
         let all = u32::try_from(self.most).unwrap_or(u32::MAX);
-        // An error is impossible, as nobody closes the semaphore.
+        // This cannot fail, because the semaphore is never closed.
         drop(self.free.acquire_many(all).await);
     }
 }
@@ -140,7 +141,7 @@ impl Table {
         self.taken.len() - 1
     }
 
-    /// Of the idle connections that are looked at, the one that has been so for longest, of the address that holds most.
+    /// Picks an idle connection to evict from a sample: the longest idle one of the address with the most connections.
     fn who_can_go(&mut self) -> Option<&mut Occupant> {
         let step = self.taken.len().div_ceil(LOOKS).max(1);
         self.looked = (self.looked + 1) % step;
@@ -160,7 +161,7 @@ impl Table {
 }
 
 impl Place {
-    /// A request of this connection found no place for its work.
+    /// Logs that a request on this connection was over the limit.
     pub(super) fn tell_crowded(&self, client: IpAddr) {
         if self.places.told.load(Relaxed) {
             return;

@@ -1,6 +1,6 @@
-//! Load balancers that say whose connections they pass on, by the PROXY protocol, versions 1 and 2.
+//! The PROXY protocol, versions 1 and 2, by which load balancers report the client's address.
 //!
-//! Invariants: only who is named is believed; who is named must say it; what it says is bounded in bytes.
+//! Invariants: only configured addresses are trusted; they must send the header; the header's size is bounded.
 
 use ppp::{HeaderResult, v1, v2};
 use std::io;
@@ -9,13 +9,13 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The longest line of version 1, and the longest rest of version 2 that anybody sends.
+/// The longest version 1 line, and the longest version 2 payload that is sent in practice.
 const LINE_BYTES_MAX: usize = 107;
 const REST_BYTES_MAX: usize = 4 << 10;
 const V2_HEAD_BYTES: usize = 16;
 const V2_FIRST: u8 = b'\r';
 
-/// The addresses that are believed.
+/// The addresses of trusted load balancers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Proxies(Arc<[Network]>);
 
@@ -26,10 +26,10 @@ struct Network {
 }
 
 impl Proxies {
-    /// Addresses and networks such as `10.0.0.0/8`, separated by commas.
+    /// Parses a comma-separated list of addresses and networks such as `10.0.0.0/8`.
     ///
     /// # Errors
-    /// One of them is neither.
+    /// An entry is neither an address nor a network.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let network = |part: &str| {
@@ -59,7 +59,7 @@ impl Network {
     }
 }
 
-/// Whose connection this is, as who has made it says; `None` if it is its own.
+/// Reads the PROXY header and returns the client's address, or `None` if the connection is the load balancer's own.
 pub(super) async fn introduced(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
     let mut said = vec![stream.read_u8().await?];
     if said[0] == V2_FIRST {
@@ -88,7 +88,7 @@ pub(super) async fn introduced(stream: &mut TcpStream) -> io::Result<Option<IpAd
             _ => None,
         }),
         HeaderResult::V1(Err(_)) | HeaderResult::V2(Err(_)) => {
-            // Some of those who are not meant to come this way are people with a browser.
+            // This may be a person with a browser, so answer in HTTP.
             stream.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nexpected a PROXY header\n").await?;
             Err(odd())
         }

@@ -1,7 +1,7 @@
-//! What the log says of those who do not belong here: each thing once, and again only after a while, however
-//! often and in however many shapes they come.
+//! Rate-limits log lines about refused peers. Each message is logged once and repeated only after a while, however
+//! often and in however many variations it occurs.
 //!
-//! Invariants: bounded memory; at most one line a second in all.
+//! Invariants: memory is bounded; at most one line a second is logged in total.
 
 use crate::env::{Clock, SystemClock};
 use crate::model::limits;
@@ -11,9 +11,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Before the same is said again.
+/// The minimum time before the same message is logged again.
 const AGAIN: Duration = Duration::from_secs(300);
-/// Between any two lines.
+/// The minimum time between any two lines.
 const BETWEEN: Duration = Duration::from_secs(1);
 
 pub struct Quiet {
@@ -45,13 +45,13 @@ impl Quiet {
         Self { clock, said: Mutex::default() }
     }
 
-    /// Whether `what` is to be said now.
+    /// Returns whether `what` may be logged now, and if so records it as logged.
     pub fn may_say(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
         let mut said = self.said.lock();
         said.when.retain(|_, at| now.saturating_sub(*at) < AGAIN);
         let at_once = said.last.is_some_and(|last| now.saturating_sub(last) < BETWEEN);
-        // Who comes in ever new shapes is known by now.
+        // Once the table is full, more variations would add nothing to the log.
         if at_once || said.when.contains_key(what) || said.when.len() >= limits::REFUSALS_REMEMBERED {
             return false;
         }

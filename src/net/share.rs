@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-/// Open requests of all connections: a watch is one for as long as it lasts, and takes some kilobytes.
+/// The limit on open requests across all connections. A watch counts for as long as it lasts, and takes a few
+/// kilobytes.
 const REQUESTS_MAX: usize = 1 << 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Port {
-    /// Grows with every connection: what is idle since an earlier one is idle for longer.
+    /// The number of connections so far. It serves as a logical clock to compare how long connections have been idle.
     pub(super) arrivals: AtomicU64,
-    /// Connections with a request under way.
+    /// The number of connections with a request in flight.
     pub(super) at_work: AtomicUsize,
     pub(super) at_work_max: usize,
     pub(super) at_work_of_one_max: usize,
@@ -23,7 +24,7 @@ pub(super) struct Address {
     pub(super) at_work: AtomicUsize,
 }
 
-/// A connection's share in the counts.
+/// A connection's handle on the counters of its port and its address.
 #[derive(Debug, Default)]
 pub(super) struct Share {
     pub(super) port: Arc<Port>,
@@ -31,7 +32,7 @@ pub(super) struct Share {
 }
 
 impl Share {
-    /// The connection's first request begins: is there a place for its work?
+    /// Counts the connection as busy. Returns whether it is within the limits of the port and of its address.
     pub(super) fn begin(&self) -> bool {
         let all = self.port.at_work.fetch_add(1, Relaxed);
         let own = self.address.at_work.fetch_add(1, Relaxed);
@@ -43,7 +44,7 @@ impl Share {
         self.address.at_work.fetch_sub(1, Relaxed);
     }
 
-    /// A request begins: is there a place for it?
+    /// Counts an open request. Returns whether it is within the port's limit.
     pub(super) fn open(&self) -> bool {
         self.port.requests.fetch_add(1, Relaxed) < REQUESTS_MAX
     }

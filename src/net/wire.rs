@@ -1,7 +1,7 @@
-//! What bytes travel over, and how the calling end makes one.
+//! The byte stream of a connection, plain or TLS, and how to dial one.
 //!
-//! Nothing above this module sees whether they are encrypted. Invariant: a wire has no delay of
-//! small writes, and one that was dialled gives up on a peer that acknowledges nothing.
+//! Nothing above this module sees whether the bytes are encrypted. Invariants: small writes are not delayed
+//! (`TCP_NODELAY`); a dialled connection gives up on a peer that acknowledges nothing.
 
 use super::tls::{ClientTls, shown_key};
 use std::io::{self, IoSlice};
@@ -15,7 +15,7 @@ use tokio_rustls::TlsStream;
 /// The first byte of a TLS handshake. No HTTP request begins with it.
 pub(super) const HANDSHAKE: u8 = 0x16;
 
-/// How a connection to others is protected.
+/// Whether an outgoing connection uses TLS.
 #[derive(Debug, Clone, Default)]
 pub enum Security {
     #[default]
@@ -23,18 +23,18 @@ pub enum Security {
     Tls(ClientTls),
 }
 
-/// One connection.
+/// A connection, plain or TLS.
 #[derive(Debug)]
 pub enum Wire {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// How long the other end may be silent.
+/// The timeouts of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
     pub connect: Duration,
-    /// Bytes sent and not acknowledged for this long end the connection (`TCP_USER_TIMEOUT`).
+    /// The connection closes once sent data has gone unacknowledged for this long (`TCP_USER_TIMEOUT`).
     pub unacknowledged: Duration,
 }
 
@@ -42,7 +42,7 @@ impl Security {
     /// Connects to `HOST:PORT`.
     ///
     /// # Errors
-    /// If the name has no address, nothing there answers in time, or one end refuses the other.
+    /// The name does not resolve, the connection times out, or one end refuses the other.
     pub async fn dial(&self, authority: &str, patience: Patience) -> io::Result<Wire> {
         let connected = async {
             let stream = TcpStream::connect(authority).await?;
@@ -62,7 +62,7 @@ impl Security {
 }
 
 impl Wire {
-    /// The hash of the key that the other end has shown.
+    /// Returns the hash of the key that the peer presented.
     #[must_use]
     pub fn shown_key(&self) -> Option<u128> {
         match self {
@@ -81,7 +81,7 @@ impl Wire {
 
 /// A socket that can time out when its peer acknowledges nothing.
 pub(super) trait Noticing {
-    /// Bytes sent and not acknowledged for this long end the connection.
+    /// Closes the connection once sent data has gone unacknowledged for this long.
     fn notice_within(&self, unacknowledged: Duration) -> io::Result<()>;
 }
 

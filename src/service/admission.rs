@@ -1,8 +1,8 @@
-//! The member's byte budgets: what requests and answers in flight may hold together, and what watches have handed over.
-//! They may be resized while running.
+//! The member's byte budgets: one for requests and responses in flight, and one for what watches have handed over. They
+//! can be resized at run time.
 //!
-//! Invariants: what is taken is given back exactly once; a lone namespace may have everything, and one of several as much
-//! as it leaves free, so that whoever comes finds room.
+//! Invariants: reserved bytes are released exactly once; a lone namespace may use the whole budget, and one of several
+//! at most as much as it leaves free, so that there is always room for another.
 
 use super::Admitter;
 use crate::model::{Failure, Why};
@@ -20,16 +20,16 @@ pub(super) struct Budget {
     freed: Notify,
 }
 
-/// Who takes of a budget.
+/// The namespace that reserves from a budget.
 #[derive(Debug, Clone)]
 pub(super) struct Taker {
-    /// What its namespace holds.
+    /// The bytes that the namespace holds.
     pub(super) own: Arc<AtomicU64>,
     pub(super) has_neighbours: bool,
 }
 
 impl Taker {
-    /// The most that it can have, whatever it asks for.
+    /// Returns the most that this namespace can reserve, however much it asks for.
     fn most(&self, limit: u64) -> u64 {
         if self.has_neighbours { (limit / 2).max(1) } else { limit }
     }
@@ -46,7 +46,7 @@ impl Budget {
         Self { taken, limit, waiting: AtomicUsize::new(0), freed: Notify::new() }
     }
 
-    /// What is taken already stays, even if it is more.
+    /// Changes the limit. Existing reservations stay, even if they exceed it.
     pub(super) fn resize(&self, limit: u64) {
         self.limit.store(limit.max(1), Ordering::Relaxed);
     }
@@ -55,7 +55,8 @@ impl Budget {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// More than there is asks for all of it, so that nothing is refused for ever.
+    /// Reserves `bytes` if they fit. A larger request than the namespace could ever get is capped, so that nothing is
+    /// refused forever.
     pub(super) fn take(self: &Arc<Self>, by: &Taker, bytes: usize) -> Option<Admission> {
         let limit = self.limit.load(Ordering::Relaxed);
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).clamp(1, by.most(limit));
@@ -71,7 +72,7 @@ impl Budget {
         is_taken
     }
 
-    /// As `take`, and waits until there is room.
+    /// Like `take`, but waits until there is room.
     pub(super) async fn wait(self: &Arc<Self>, by: &Taker, bytes: usize) -> Admission {
         loop {
             let freed = self.freed.notified();
@@ -85,7 +86,7 @@ impl Budget {
         }
     }
 
-    /// Whether what is to be held grows by so much. As with `take`, it is enough to hold everything there is.
+    /// Grows a reservation by `bytes`, and returns whether that fitted. The total is capped as in `take`.
     fn extend(&self, held: &mut Admission, has_neighbours: bool, bytes: usize) -> bool {
         let limit = self.limit.load(Ordering::Relaxed);
         let by = Taker { own: Arc::clone(&held.own), has_neighbours };
@@ -96,7 +97,7 @@ impl Budget {
         grows
     }
 
-    /// Beyond the limit too; then nobody else gets anything until enough has been given back.
+    /// Reserves `bytes` even beyond the limit. Other reservations then fail until enough has been released.
     fn charge(self: &Arc<Self>, by: &Taker, bytes: usize) -> Admission {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         self.taken.fetch_add(bytes, Ordering::Relaxed);
@@ -113,7 +114,7 @@ impl Budget {
     }
 }
 
-/// Counts who waits, also if it gives up.
+/// A guard that counts a waiter, and stays correct if the wait is cancelled.
 struct Waits<'a>(&'a AtomicUsize);
 
 impl<'a> Waits<'a> {
@@ -186,7 +187,7 @@ impl fmt::Debug for Admission {
 }
 
 impl Admission {
-    /// Counts for at least so much from now on, beyond the limit too.
+    /// Grows the reservation to at least `bytes`, even beyond the limit.
     pub fn cover(&mut self, bytes: usize) {
         let missing = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_sub(self.bytes);
         if missing > 0 {
@@ -196,20 +197,20 @@ impl Admission {
         }
     }
 
-    /// Gives so much of it away, or all that is left.
+    /// Moves up to `bytes` into a new reservation.
     pub fn split(&mut self, bytes: usize) -> Self {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX).min(self.bytes);
         self.bytes -= bytes;
         Self { budget: Arc::clone(&self.budget), own: Arc::clone(&self.own), bytes }
     }
 
-    /// Bytes that keep this share until the last of them has been written and dropped, wherever they wait.
+    /// Ties this reservation to `bytes`. It is released once the last part of them has been written and dropped.
     #[must_use]
     pub fn hold(self, bytes: Bytes) -> Bytes {
         held(self, bytes)
     }
 
-    /// The same for one of several that follow one another and count once.
+    /// Like `hold`, for consecutive chunks that share one reservation.
     #[must_use]
     pub fn hold_next(self: &Arc<Self>, bytes: Bytes) -> Bytes {
         held(Arc::clone(self), bytes)

@@ -2,7 +2,7 @@
 //!
 //! A snapshot is written once to the snapshot directory and streamed from there, so that a slow download pins no state.
 //! An uploaded backup is spooled to this member's disk, checked, staged on the members, and activated by the leader.
-//! What it means for the state is decided by `machine`.
+//! `machine` decides how a restore changes the state.
 
 use super::questions::Question;
 use super::{Answer, Backups, Context, SnapshotStream, fault, unknown_since};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// How long the members may take to go over to the backup once it is staged on all.
+/// How long the members may take to switch to the backup once it is staged on all of them.
 const ACTIVATE: Duration = Duration::from_secs(600);
 /// How many chunks are read ahead of a slow client.
 const CHUNKS_AHEAD: usize = 4;
@@ -34,7 +34,7 @@ impl Default for BackupState {
     }
 }
 
-/// A backup that is arriving; dropped, it leaves nothing behind.
+/// A backup being uploaded. Dropping it leaves nothing behind.
 #[derive(Debug)]
 pub struct Upload {
     import: SnapshotImport,
@@ -82,7 +82,7 @@ async fn blocking<T: Send + 'static>(
 
 impl Upload {
     /// # Errors
-    /// A fault of the disk.
+    /// Writing to the disk failed.
     pub async fn write(self, chunk: Bytes) -> Result<Self, Failure> {
         let Self { mut import, tasks, _alone } = self;
         let written = blocking(&tasks, move || import.write(&chunk).map(|()| import)).await;
@@ -191,7 +191,7 @@ impl Backups<'_> {
             if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
                 return Err(RestoreFailure { failure, missing });
             }
-            // That may have taken minutes.
+            // Check again, because staging may have taken minutes.
             self.ensure_auth_stays_on(context, may_open).await?;
             Ok(missing)
         };

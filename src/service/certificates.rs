@@ -1,27 +1,27 @@
-//! When the certificates end that this member serves by: for alarms, checks and metrics.
+//! The expiry dates of this member's certificates, for alarms, checks and metrics.
 
 use std::time::Duration;
 
-/// The alarm of a certificate that ends soon, or cannot be replaced.
+/// The name of the alarm for a certificate that expires soon or cannot be reloaded.
 pub const CERTIFICATE: &str = "certificate";
-/// Before its end.
+/// How long before expiry the alarm is raised.
 const ALARM_BEFORE: Duration = Duration::from_secs(14 * 24 * 3_600);
 
-/// One that somebody has to renew.
+/// A certificate in use, and its expiry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateEnd {
-    /// `server`, or `client-ca` for an authority of clients; `peer` and `peer-ca` between members.
+    /// `server` or `client-ca` on the client port; `peer` or `peer-ca` between members.
     pub usage: &'static str,
     pub subject: String,
-    /// In seconds since 1970.
+    /// The expiry in seconds since 1970.
     pub ends: i64,
 }
 
-/// What is in force.
+/// The certificates currently in use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Certificates {
     pub ends: Vec<CertificateEnd>,
-    /// Why newer files could not be taken.
+    /// The reason why newer files could not be loaded.
     pub failure: Option<String>,
 }
 

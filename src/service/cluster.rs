@@ -1,4 +1,4 @@
-//! The members: who they are, how they do, and changes of them. Members are named by name or by id.
+//! Cluster membership: lists members, reports their status, and changes them. Members are addressed by name or by id.
 
 use super::{
     Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
@@ -10,9 +10,9 @@ use crate::raft::{About, Change, Incarnation, Member, MemberState};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a member may take to say how it does.
+/// How long a member may take to report its status.
 const ABOUT: Duration = Duration::from_millis(500);
-/// For the change itself, once the learner has caught up.
+/// The timeout for the membership change itself, once the learner has caught up.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);
 
 impl Membership<'_> {
@@ -167,7 +167,7 @@ impl Membership<'_> {
     ) -> Result<Answer<ClusterMember>, Failure> {
         let consensus = &self.core.parts().consensus;
         let id = consensus.membership().change(change, timeout).await?;
-        // The change was made by the leader; this member hears of it a moment later.
+        // The leader made the change, and this member may apply it a moment later.
         let known = async {
             loop {
                 if let Some(member) = self.describe_all().await.into_iter().find(|member| member.id == id) {

@@ -1,5 +1,5 @@
-//! Automatic compaction: the leader proposes what its settings call for, by what there is room for, by age or by
-//! revisions. Above the quota's pressure mark an age shortens to a minute, and revisions to their last thousand.
+//! Automatic compaction. The leader proposes it as configured: by available space, by age or by number of revisions.
+//! Above the quota's pressure mark, at most one minute or 1,000 revisions are kept.
 
 use super::{CompactTarget, Context, Service, millis};
 use crate::machine::View;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AutoCompact {
     Off,
-    /// As much as there is cheap room for.
+    /// Keep as much history as fits in spare quota.
     KeepRoom,
     KeepAge(Duration),
     KeepRevisions(i64),
@@ -21,7 +21,7 @@ const PRESSED_REVISIONS: i64 = 1000;
 const CHECK_MIN: Duration = Duration::from_secs(1);
 const CHECK_MAX: Duration = Duration::from_secs(10);
 
-/// What to keep now, given the share of the quota in use.
+/// Returns the compaction target, if any. `pressed` means that usage is above the quota's pressure mark.
 fn target(setting: AutoCompact, view: &View, pressed: bool) -> Option<CompactTarget> {
     match setting {
         AutoCompact::Off => None,
@@ -35,14 +35,14 @@ fn target(setting: AutoCompact, view: &View, pressed: bool) -> Option<CompactTar
     }
 }
 
-/// What history may have, of which it leaves what lives the most.
+/// Returns how many bytes history may use. Live data takes priority.
 fn room(quota_bytes: u64, used_bytes: u64, retained_bytes: u64) -> u64 {
     let rest = used_bytes.saturating_sub(retained_bytes);
     let unpressed = (quota_bytes / 100 * limits::QUOTA_PRESSURE_PERCENT).saturating_sub(rest);
     unpressed.min(quota_bytes / limits::HISTORY_QUOTA_PART).min(limits::HISTORY_BYTES_MAX)
 }
 
-/// The revision up to which history is to go; the last minute of it always stays.
+/// Returns the revision to compact to, so that history fits its size and age limits. The last minute is always kept.
 fn oldest_with_room(view: &View) -> Option<Revision> {
     let reached = |age_ms: u64| view.surely_reached(view.now_ms().saturating_sub(age_ms));
     let stats = view.stats();
@@ -51,7 +51,7 @@ fn oldest_with_room(view: &View) -> Option<Revision> {
     by_size.max(reached(limits::HISTORY_AGE_MS)).filter(|oldest| *oldest > view.compacted_revision())
 }
 
-/// How often to look: a tenth of what is kept, within bounds.
+/// Returns the check interval: a tenth of the retained age, within bounds.
 fn interval(setting: AutoCompact) -> Duration {
     match setting {
         AutoCompact::KeepAge(age) => (age / 10).clamp(CHECK_MIN, CHECK_MAX),
@@ -59,7 +59,7 @@ fn interval(setting: AutoCompact) -> Duration {
     }
 }
 
-/// Runs until stopped, by the setting as it is at the time.
+/// Runs until stopped, and follows changes of the setting.
 pub async fn run(service: Service, mut setting: watch::Receiver<AutoCompact>) {
     loop {
         let now = *setting.borrow_and_update();
@@ -68,14 +68,14 @@ pub async fn run(service: Service, mut setting: watch::Receiver<AutoCompact>) {
         tokio::select! {
             () = &mut compacting => {}
             changed = setting.changed() => if changed.is_err() {
-                // Nobody is left who could change it.
+                // The sender is gone, so the setting can no longer change.
                 compacting.await;
             },
         }
     }
 }
 
-/// Never ends.
+/// Compacts periodically while this member leads. Never returns.
 async fn compact(service: &Service, setting: AutoCompact) {
     let context = Context::system(Duration::from_secs(10));
     let mut ticks = tokio::time::interval(interval(setting));

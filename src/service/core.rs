@@ -50,7 +50,7 @@ pub struct Parts {
 struct Shared {
     parts: Parts,
     member: Member,
-    /// When the last read barrier that confirmed the rights began.
+    /// The start time of the last read barrier that confirmed the rights.
     rights_confirmed: Mutex<Option<Duration>>,
 }
 
@@ -90,7 +90,8 @@ impl Core {
         self.namespace.id == DEFAULT_ID
     }
 
-    /// The newest state of `default`, which also has the cluster's accounts, feature level and table of namespaces.
+    /// Returns the newest state of `default`, which also holds the cluster's accounts, feature level and table of
+    /// namespaces.
     pub(super) fn cluster_view(&self) -> View {
         self.parts().consensus.reader().view()
     }
@@ -106,12 +107,12 @@ impl Core {
         Ok(Answer::new(header, read(&view).map_err(Into::into)?))
     }
 
-    /// The newest state applied here. Installing a snapshot replaces it, so each request takes a new view.
+    /// Returns the newest state applied here. Installing a snapshot replaces it, so each request takes a new view.
     pub(super) fn view(&self) -> View {
         self.namespace.reader.view()
     }
 
-    /// The header that an answer would carry now. Does not wait for a barrier.
+    /// Returns the header that an answer would carry now. Does not wait for a barrier.
     pub(super) fn header(&self) -> Header {
         self.header_at(self.view().revision())
     }
@@ -164,7 +165,7 @@ impl Core {
     async fn check_staleness(&self, context: &Context, bound: Option<Duration>) -> Result<Option<u64>, Failure> {
         let state = self.parts().consensus.state();
         if !state.recovered {
-            // What was read here before a restart may not be applied yet.
+            // State that clients read here before a restart may not have been reapplied yet.
             return Err(Failure::not_proposed(Why::NotReady));
         }
         self.ensure_sound()?;
@@ -178,8 +179,8 @@ impl Core {
         }
     }
 
-    /// Call this before answering without a leader. A member that was paused or cut off cannot know that its copy of
-    /// the rights is current, so the leader must have confirmed it a moment ago.
+    /// Checks that this member's copy of the rights is current. Call this before answering without a leader. A member
+    /// that was paused or partitioned cannot know that by itself, so the leader must have confirmed it recently.
     ///
     /// # Errors
     /// `TooStale` if authentication is on and no leader confirms the rights.
@@ -218,7 +219,7 @@ impl Core {
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
         let mut applied = self.parts().consensus.reads().watch_applied();
         let is_reached = |progress: &Progress| {
-            // A view shows an entry a moment before watchers are told of it.
+            // An entry is visible in a view a moment before watchers are notified of it.
             let view = self.view();
             revision <= view.revision() && view.applied().is_none_or(|at| progress.covers(at.index))
         };

@@ -1,7 +1,8 @@
-//! Decides whether the cluster has disk space to grow: it has while a majority of the voters is reachable and has room.
+//! Decides whether the cluster has disk space to grow. It does while a majority of the voters is reachable and has
+//! room.
 //!
-//! Only members whose disk is low do anything. Each counts the voters with room, and tells all others the result, so that
-//! a write gets the same answer everywhere. It must not measure the disk, and apply never depends on it.
+//! Only members whose disk is low do anything. Each counts the voters with room and reports the result to all others,
+//! so that a write gets the same answer everywhere. It must not measure the disk, and apply never depends on it.
 
 use super::questions::{Question, Room};
 use super::{Disk, DiskSpace, Service};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 const REPORT_EVERY: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// This outlasts a round in which both questions time out.
+/// How long a report stays valid. This outlasts a round in which both calls time out.
 const REPORT_LASTS: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
@@ -22,11 +23,11 @@ pub(super) struct DiskState {
     /// The size of the data directory.
     used_bytes: AtomicU64,
     space: Mutex<Option<DiskSpace>>,
-    /// The last report of each member whose disk is low, and when that report ends.
+    /// The last report of each member whose disk is low, and when that report expires.
     reports: Mutex<BTreeMap<u64, (Room, Duration)>>,
 }
 
-/// Runs until stopped.
+/// Reports to the other members while this member's disk is low. Runs until stopped.
 pub(crate) async fn run(service: Service) {
     let (member, mut reported) = (service.core.member().id, Room::Enough);
     loop {
@@ -78,7 +79,7 @@ impl Disk<'_> {
         let (reports, quorum) = (self.state.reports.lock(), voters.len() / 2 + 1);
         let reachable = voters.iter().filter(|id| answers.contains_key(id));
         let with_room = reachable.clone().filter(|id| **id != self.core.member().id && !reports.contains_key(id));
-        // A member that is cut off cannot tell. Its writes fail for lack of a leader.
+        // A partitioned member cannot judge this. Its writes fail for lack of a leader anyway.
         if with_room.count() < quorum && reachable.count() >= quorum { Room::TooFewVoters } else { Room::LowHere }
     }
 

@@ -1,6 +1,6 @@
 //! A member's status, alarms and readiness checks.
 //!
-//! It only collects what others have found. It must not measure or repair anything.
+//! It only collects what other modules have found. It must not measure or repair anything.
 
 use super::certificates::CERTIFICATE;
 use super::{Certificates, Check, Context, Health, Status, certificates, millis};
@@ -13,13 +13,13 @@ use std::time::Duration;
 
 /// The member serves, but its log grows because it cannot write a snapshot.
 pub const SNAPSHOT_FAILED: &str = "snapshot-failed";
-/// The disk with the member's log does not answer.
+/// The disk that holds the member's log is not responding.
 pub const SLOW_DISK: &str = "slow-disk";
 /// The cluster's backups have fallen behind.
 pub const BACKUP: &str = "backup-behind";
 /// A namespace was found damaged and is read-only.
 pub const NAMESPACE_STOPPED: &str = "namespace-stopped";
-/// The cluster has found a second one that was made from the same restore.
+/// The cluster has found a second cluster that was made from the same restore.
 pub(crate) const SPLIT_RESTORE: &str = "split-restore";
 /// The member's disk is nearly full, but enough others have room.
 pub(crate) const DISK_LOW: &str = "disk-low";
@@ -36,7 +36,7 @@ pub(super) struct HealthState {
     out_of_service: OnceLock<String>,
     backup_trouble: Mutex<Option<String>>,
     missing: Mutex<Vec<String>>,
-    /// By port.
+    /// The loaded certificates, by port.
     certificates: Mutex<BTreeMap<&'static str, Certificates>>,
 }
 
@@ -155,12 +155,12 @@ impl<'a> Health<'a> {
         alarms
     }
 
-    /// Call this while there is no quorum, and with an empty list when it is back.
+    /// Records the missing voters while there is no quorum. Call it with an empty list when quorum is back.
     pub fn set_missing_voters(self, names: Vec<String>) {
         *self.state.missing.lock() = names;
     }
 
-    /// The voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known yet.
+    /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known yet.
     #[must_use]
     pub fn missing_voters(self) -> Vec<String> {
         self.state.missing.lock().clone()
@@ -197,7 +197,7 @@ impl<'a> Health<'a> {
         self.state.certificates.lock().insert(port, certificates);
     }
 
-    /// The certificates of all ports.
+    /// Returns the certificates of all ports.
     #[must_use]
     pub fn certificates(self) -> Certificates {
         let ports = self.state.certificates.lock();

@@ -1,8 +1,8 @@
-//! Tokens by which a member that was added gets in, each good for that one.
+//! Join tokens. Each lets one newly added member join the cluster.
 //!
-//! A member signs them, and others believe it as long as it is one: nothing is stored. Invariants: a token ends by
-//! itself, once it was used, and with the membership that it is for; it is shown only to members that were there when
-//! it was made.
+//! A member signs the token, and the others accept it as long as the signer is still a member, so nothing is stored.
+//! Invariants: a token becomes invalid when it expires, once it has been used, and when its member is removed; it is
+//! presented only to members that existed when it was created.
 
 use super::Membership;
 use crate::net::tls::{MemberKey, PublicKey, Signature, TlsError};
@@ -14,16 +14,16 @@ use std::time::Duration;
 
 const LASTS: Duration = Duration::from_secs(24 * 3_600);
 const FORMAT: u8 = 1;
-/// Of the members whom the newcomer may show the token to.
+/// The maximum number of members that a token lists for the new member to present it to.
 const MEMBERS_MAX: usize = 9;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invitation {
-    /// The number of the member that is expected.
+    /// The id of the member that is expected to join.
     pub place: MemberId,
-    /// In seconds since 1970.
+    /// The expiry in seconds since 1970.
     ends: u64,
-    /// By hashes of their keys.
+    /// The key hashes of the members that the token may be presented to.
     pub members: Vec<u128>,
     by: PublicKey,
     signature: Signature,
@@ -53,8 +53,10 @@ impl Invitation {
         BASE64_URL_SAFE_NO_PAD.encode(head.concat().into_iter().chain(members).collect::<Vec<u8>>())
     }
 
+    /// Parses a join token.
+    ///
     /// # Errors
-    /// It was not copied whole, or is something else.
+    /// The text is truncated, or is not a join token.
     pub fn read(text: &str) -> Result<Self, String> {
         let read = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.trim()).ok()?;
@@ -72,10 +74,10 @@ impl Invitation {
         read().ok_or_else(|| "this is no token of `tenure member add`, or only a part of one".to_owned())
     }
 
-    /// Whether who has a key of that hash may come by it.
+    /// Checks that the member with this key hash may join with this token.
     ///
     /// # Errors
-    /// Why not, and what to do.
+    /// A message with the reason and what to do.
     pub fn check(
         &self,
         cluster_id: u64,
@@ -108,7 +110,7 @@ impl Membership<'_> {
     pub fn invite(self, place: MemberId) -> Option<String> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
         let members = parts.consensus.roster().list();
-        // This one first: it is the one that surely knows of the newcomer.
+        // List this member first, because it is sure to know of the new member.
         let own = members.get(&self.core.member().id)?.incarnation.key()?;
         let others = members.values().filter_map(|member| member.incarnation.key()).filter(|key| *key != own);
         let known = std::iter::once(own).chain(others).take(MEMBERS_MAX).collect();

@@ -73,7 +73,7 @@ impl Kv<'_> {
         read: ReadOptions,
         wait: WaitOp,
     ) -> Result<Answer<RangeReply>, Failure> {
-        // Registered before the first look, so that no change falls between.
+        // Register before the first read, so that no change is missed.
         let mut changes = self.core.hub()?.wait_key(wait.key.clone())?;
         let range = RangeOp::newest(KeyRange::key(wait.key));
         context.reads(&range.range);
@@ -142,7 +142,7 @@ impl Kv<'_> {
     }
 }
 
-/// Whether the transaction could make the store larger. Such a one is refused while the disk is nearly full.
+/// Whether the transaction could make the store larger. If so, it is refused while the disk is nearly full.
 fn grows(txn: &Txn) -> bool {
     txn.success.iter().chain(&txn.failure).any(|op| match op {
         Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,

@@ -1,7 +1,8 @@
-//! Answers the questions of other members, by passing each to its topic. Only the leader answers about the time of
-//! leases and restores. Every member answers about watchers, the ports of namespaces, and disk space.
+//! Answers requests ("questions") from other members by passing each to its topic. Only the leader answers those about
+//! lease times and restores. Every member answers those about watchers, namespace ports and disk space.
 //!
-//! Invariant: a keep-alive is answered by the member that counts the lease's time, once it has confirmed that it leads.
+//! Invariant: a keep-alive is answered by the member that tracks the lease's deadline, after it has confirmed its
+//! leadership.
 
 use super::questions::Question;
 use super::{Context, Service};
@@ -21,7 +22,7 @@ pub(super) fn register_handlers(service: &Service) {
             let mut question = codec::decode("question to the leader", &question)?;
             if let Question::In { namespace, question: inner } = question {
                 if service.namespace_table().find_by_id(namespace).is_err() {
-                    // The asking member may have applied its creation first.
+                    // The asking member may have applied the namespace's creation before this one.
                     service.core.barrier(&Context::system(timeout)).await?;
                 }
                 (service, question) = (service.namespace_table().find_by_id(namespace)?, *inner);

@@ -1,9 +1,8 @@
-//! Leases and TTLs of keys, as clients ask for them.
+//! Client operations on leases and key TTLs.
 //!
-//! Invariants: a renewal is answered only after leadership was confirmed by a round that began after the
-//! request came, the lease was there in the state that round reaches, and that confirmation is younger
-//! than the lease's TTL, so that the answer is true when it is given; what is left of a lease is known to
-//! the leader alone.
+//! Invariants: a renewal is answered only if leadership was confirmed by a round that began after the request arrived,
+//! the lease exists in the state that round reaches, and that confirmation is younger than the lease's TTL, so that the
+//! answer is true when it is given; only the leader knows a lease's remaining time.
 
 use super::lessor::{Renewal, Told};
 use super::questions::{Question, Renewed};
@@ -22,7 +21,7 @@ const LIST_CHUNK_LEASES: usize = 32;
 
 #[derive(Debug, Clone, Default)]
 pub struct LeaseGrant {
-    /// `None` chooses a random one.
+    /// The lease's id. `None` picks a random one.
     pub id: Option<LeaseId>,
     pub ttl_ms: u64,
     pub label: LeaseLabel,
@@ -33,20 +32,20 @@ pub struct LeaseState {
     pub id: LeaseId,
     pub ttl_ms: u64,
     pub remaining_ms: u64,
-    /// Of one key, by a put with a TTL.
+    /// The lease was created for one key, by a put with a TTL.
     pub implicit: bool,
     pub label: LeaseLabel,
-    /// If they were asked for: those that the caller may read, up to the limit.
+    /// The attached keys, if requested: those that the caller may read, up to the limit.
     pub keys: Option<Vec<Bytes>>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct LeaseList {
-    /// Only leases whose name begins so.
+    /// Lists only leases whose name has this prefix.
     pub name_prefix: String,
-    /// Also those that puts with a TTL made.
+    /// Also lists leases that were created by puts with a TTL.
     pub implicit: bool,
-    /// From this id on.
+    /// The lowest id to list.
     pub from: LeaseId,
     pub limit: usize,
 }
@@ -54,11 +53,11 @@ pub struct LeaseList {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeasePage {
     pub items: Vec<LeaseState>,
-    /// Where the next page begins. A page may hold less than its limit and still have a next.
+    /// The id at which the next page begins. A page may be shorter than its limit and still have a next one.
     pub next: Option<LeaseId>,
 }
 
-/// A key's lease and time; `lease` is 0 if it has none.
+/// A key's lease and TTL. `lease` is 0 if it has none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KeyTtl {
     pub lease: LeaseId,
@@ -122,7 +121,7 @@ impl Leases<'_> {
             return self.state.forward(self.service, context, id).await;
         }
         match self.keep_alive_as_leader(context, id).await {
-            // It has lost the lead meanwhile.
+            // This member has lost leadership meanwhile.
             Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::NotProposed }) => {
                 self.state.forward(self.service, context, id).await
             }
@@ -133,7 +132,7 @@ impl Leases<'_> {
     pub(super) async fn keep_alive_as_leader(self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
         let clock = &self.core.parts().clock;
         let until = clock.monotonic().saturating_add(context.timeout);
-        // Subscribes to the lessor only if it has to wait.
+        // Subscribe to the lessor only if we have to wait.
         let mut settled = None;
         loop {
             let begun = clock.monotonic();
@@ -188,7 +187,7 @@ impl Leases<'_> {
         let begun = parts.clock.monotonic();
         self.confirm_leadership(timeout).await?;
         if parts.consensus.reads().is_behind(self.core.namespace.id) {
-            // Waiting would hold up the batches of other namespaces. These renewals are asked for again, one by one.
+            // Waiting would hold up the batches of other namespaces. These renewals are retried one by one.
             return Ok(Renewed::default());
         }
         let view = self.core.view();
@@ -222,7 +221,8 @@ impl Leases<'_> {
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
         view.allows(&context.caller, &Command::LeaseRenew { id })?;
         match self.core.parts().lessor.renew(namespace, id, lease.ttl_ms) {
-            // The long command may revoke this lease, so the answer waits for it. Each attempt keeps the lease alive.
+            // A long command is being applied and may revoke this lease, so the answer waits for it. Each attempt keeps
+            // the lease alive.
             _ if is_behind => {
                 let patience = Duration::from_millis(lease.ttl_ms / 3).min(context.timeout);
                 Box::pin(reads.wait_for_namespace(namespace, patience)).await.ok();
@@ -236,13 +236,13 @@ impl Leases<'_> {
                 let Reply::LeaseRenewed { ttl_ms, .. } = answer.body else { return odd(&answer.body) };
                 Ok(Kept::Until { ttl_ms, header: answer.header })
             }
-            // The view has the lease and the lessor does not, so its grant or its end is on the way there.
+            // The view has the lease and the lessor does not, so the lessor is about to hear of its grant or its end.
             Told::Known(Renewal::Unknown) => {
                 tokio::task::yield_now().await;
                 Ok(Kept::Again)
             }
             Told::Known(Renewal::Ending) | Told::NotYet => Ok(Kept::NotYet),
-            // Elected just now, and the lessor is about to be told.
+            // This member was just elected, and the lessor does not know yet.
             Told::Asleep if self.core.is_leader() => Ok(Kept::NotYet),
             Told::Asleep => Err(Failure::not_proposed(Why::NoLeader)),
         }
@@ -328,7 +328,7 @@ impl Leases<'_> {
         Ok(())
     }
 
-    /// The remaining time of a lease, which is the whole TTL right after an election. `None` on a follower.
+    /// Returns a lease's remaining time, which is the whole TTL right after an election. `None` on a follower.
     fn count_remaining_ms(self, id: LeaseId, ttl_ms: u64) -> Option<u64> {
         match self.core.parts().lessor.left_ms(self.core.namespace.id, id) {
             Told::Known(left_ms) => Some(left_ms.unwrap_or(0).min(ttl_ms)),
@@ -338,7 +338,7 @@ impl Leases<'_> {
         }
     }
 
-    /// A lease's TTL in this member's state. Does not wait for a barrier.
+    /// Returns a lease's TTL in this member's state. Does not wait for a barrier.
     #[must_use]
     pub fn ttl_ms(self, id: LeaseId) -> Option<u64> {
         if id == 0 { None } else { self.core.view().lease(id).map(|lease| lease.ttl_ms) }
@@ -350,7 +350,7 @@ impl Leases<'_> {
         id != 0 && self.core.view().lease(id).is_some_and(|lease| !lease.implicit)
     }
 
-    /// A lease's remaining time, if this member knows it.
+    /// Returns a lease's remaining time, if this member knows it.
     #[must_use]
     pub fn remaining_ms(self, id: LeaseId) -> Option<u64> {
         let ttl_ms = self.ttl_ms(id)?;
@@ -420,19 +420,19 @@ impl Leases<'_> {
     }
 }
 
-/// What became of a renewal.
+/// The outcome of one renewal attempt.
 enum Kept {
     Until {
         ttl_ms: u64,
         header: Header,
     },
-    /// The lease's end, or who counts its time, is being settled.
+    /// The lease is being expired, or the lessor is still taking over. Wait until that is settled.
     NotYet,
     Again,
 }
 
-/// Whether a lead that was confirmed after so long still tells of the lease: after a standstill another member may
-/// lead, and the lease may have ended there.
+/// Whether a leadership confirmation that took this long is still fresh enough for the lease. After a stall, another
+/// member may lead and may have expired it.
 fn is_in_time(confirmed: Duration, ttl_ms: u64) -> bool {
     confirmed < Duration::from_millis(ttl_ms) / 3
 }

@@ -1,9 +1,9 @@
-//! The command core (rank 4): the meaning of every operation, for any client. REST and etcd are
-//! translators onto it; it is designed for an ideal client and shaped by neither.
+//! The command core (rank 4), which defines every operation for any client. The REST and etcd APIs translate onto it.
+//! It is designed for an ideal client and shaped by neither.
 //!
-//! It validates, admits by bytes, authorises early (apply decides), proposes with a deadline, and
-//! reads behind a barrier. Invariants: every write carries a `Caller` and a deadline; every failure
-//! says whether the write may have happened. It must not know HTTP, JSON field names or protobuf.
+//! It validates, admits by bytes, authorises early (apply decides), proposes with a deadline, and reads behind a
+//! barrier. Invariants: every write carries a `Caller` and a deadline; every failure says whether the write may have
+//! happened. It must not know HTTP, JSON field names or protobuf.
 //!
 //! `Service` is a handle on one namespace. Operations are grouped by topic, as in `service.lease().grant(..)`. A topic
 //! borrows the `Core` and its own state, so getting one is free. Topics call each other in one direction only.
@@ -84,14 +84,14 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use top::Sums;
 
-/// The newest feature level that this release knows: the cluster's rises to it once all members do.
+/// The newest feature level that this release supports. The cluster's level rises to it once all members support it.
 pub const FEATURE_LEVEL_MAX: u32 = crate::machine::FEATURE_LEVEL_MAX;
 
 #[derive(Debug, Clone)]
 pub struct Options {
     pub member: Member,
     pub admission_bytes: u64,
-    /// How long a token counts after its last use.
+    /// How long a token stays valid after its last use.
     pub token_ttl: Duration,
     pub signed: auth::Signed,
 }
@@ -150,7 +150,7 @@ topics! {
     pub membership => Membership;
     /// Knows the ports on which members serve single namespaces.
     pub(crate) ports => Ports(service) { ports: KnownPorts };
-    /// Tells whether authentication is on, and what a caller may do.
+    /// Reports whether authentication is on, and what a caller may do.
     pub auth => Auth(service) { auth: AuthState };
     /// Checks and hashes passwords.
     pub(crate) passwords => PasswordChecker { passwords: PasswordState };
@@ -172,9 +172,9 @@ topics! {
     pub accounts => Accounts(service);
     /// Manages roles and their permissions.
     pub rbac => Roles(service) { role_plans: PlanLock };
-    /// Creates, checks and ends tokens.
+    /// Creates, checks and revokes tokens.
     pub tokens => Tokens(service) { tokens: TokenState };
-    /// Finds out who sent a request, and issues tokens for passwords.
+    /// Identifies callers, and issues tokens for passwords.
     pub login => Login(service);
     /// Takes and restores backups.
     pub backup => Backups(service) { backups: BackupState };
@@ -214,7 +214,7 @@ impl Service {
         Self { core: Arc::clone(&state.default), state }
     }
 
-    /// A handle on `default`, whose users and roles are the cluster's.
+    /// Returns a handle on `default`, whose users and roles are the cluster's.
     fn in_default(&self) -> Self {
         Self::from_state(Arc::clone(&self.state))
     }
@@ -231,26 +231,26 @@ impl Service {
         &self.core.parts().audit
     }
 
-    /// The header an answer would carry now, without any barrier.
+    /// Returns the header that an answer would carry now. Does not wait for a barrier.
     #[must_use]
     pub fn header(&self) -> Header {
         self.core.header()
     }
 
-    /// The cluster's id, this member's id and the term. These parts of a header are nearly free to get.
+    /// Returns the cluster's id, this member's id and the term. These parts of a header are nearly free to get.
     #[must_use]
     pub fn origin(&self) -> (u64, u64, u64) {
         let (term, _) = self.core.parts().consensus.leader().term_and_leader();
         (self.core.member().cluster_id, self.core.member().id, term)
     }
 
-    /// Cancelled when shutdown begins: streams and waits end on it.
+    /// Returns a token that is cancelled when shutdown begins. Streams and waits end on it.
     #[must_use]
     pub fn stopping(&self) -> &CancellationToken {
         self.core.stopping()
     }
 
-    /// Confirms that what this member has applied is what a linearizable read would see.
+    /// Waits until this member has applied everything that a linearizable read must see.
     pub async fn confirm(&self, context: &Context) -> Result<(), Failure> {
         self.core.barrier(context).await
     }

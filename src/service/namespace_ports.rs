@@ -1,7 +1,7 @@
-//! Finds the addresses at which the other members serve a namespace on a port of its own.
+//! Finds the addresses at which the other members serve a namespace on a dedicated port.
 //!
-//! Those are settings of each member and not replicated, so members are asked. The last answer of one that is down still
-//! counts. It must not know URL schemes.
+//! These are per-member settings and not replicated, so the members are asked. For a member that is down, its last
+//! answer is used. It must not know URL schemes.
 
 use super::Ports;
 use super::questions::Question;
@@ -30,8 +30,9 @@ impl Ports<'_> {
         (id, self.state.0.lock().get(&id).cloned().unwrap_or_default())
     }
 
-    /// `HOST:PORT` of other members, for a client that called this one at `asked_url`. There are none if that is not this
-    /// namespace's port: the client then came by a host name or through a port mapping, and may reach nothing else.
+    /// Returns `HOST:PORT` of the other members, for a client that called this one at `asked_url`. Returns none if that
+    /// is not this namespace's port: the client then came by a host name or through a port mapping, and may be unable
+    /// to reach anything else.
     pub(crate) async fn find_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
         let is_ours = |name: &str| self.service.namespace().is_some_and(|own| **own == *name);
         let (own_id, own) = self.describe_own();

@@ -1,6 +1,7 @@
 //! The table of namespaces: looks them up, and creates, changes and deletes them.
 //!
-//! Invariant: a handle on a deleted namespace is refused everything, even if another one of that name has been created.
+//! Invariant: every operation on a handle to a deleted namespace is refused, even if a new one of that name has been
+//! created.
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
@@ -11,12 +12,12 @@ use crate::model::{
 };
 use std::sync::Arc;
 
-/// What a namespace has.
+/// A namespace's current usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NamespaceUsage {
     pub keys: u64,
     pub leases: u64,
-    /// As its quota counts them.
+    /// The bytes that count against the quota.
     pub bytes: u64,
     pub revision: Revision,
     pub compacted_revision: Revision,
@@ -28,11 +29,11 @@ pub struct NamespaceInfo {
     pub limits: NamespaceLimits,
     pub hosts: Vec<String>,
     pub usage: NamespaceUsage,
-    /// Something was found broken in it, and it is only read.
+    /// The namespace was found damaged and is read-only.
     pub is_stopped: bool,
 }
 
-/// What a namespace may have, and by which host names its clients reach it.
+/// A namespace's limits, and the host names by which clients reach it.
 pub type NamespaceSettings = (NamespaceLimits, Vec<String>);
 
 impl NamespaceInfo {
@@ -49,7 +50,7 @@ impl NamespaceInfo {
     }
 }
 
-/// For the audit log.
+/// Records the namespace in the audit trail.
 fn note(context: &Context, name: &str) {
     if let Some(trail) = &context.trail {
         trail.namespace(name);
@@ -97,7 +98,7 @@ impl NamespaceTable<'_> {
         Some(Service { core, state: Arc::clone(&self.service.state) })
     }
 
-    /// Members refer to namespaces by id.
+    /// Looks up a namespace by id, which is how members refer to it.
     pub(super) fn find_by_id(self, id: NamespaceId) -> Result<Service, Rejection> {
         let missing = || Rejection::NamespaceNotFound(id.to_string());
         if id == DEFAULT_ID {

@@ -1,4 +1,4 @@
-//! What was: which revision there was at a time, what has changed since, and taking it back.
+//! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
 use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, millis};
 use crate::machine::OWNERS_FEATURE_LEVEL;
@@ -9,36 +9,37 @@ use crate::model::{
 };
 use std::time::Duration;
 
-/// A revision, or when it was the newest.
+/// A point in history, given as a revision or as a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
     Revision(Revision),
-    /// In ms since 1970.
+    /// A time in ms since 1970.
     At(u64),
     Ago(Duration),
 }
 
-/// Which keys are to be what they were.
+/// A request to revert a range of keys to an earlier revision.
 #[derive(Debug, Clone)]
 pub struct RevertOp {
     pub range: KeyRange,
     pub to: Revision,
-    /// What was looked at before: refused if it has changed since. `None`: whatever there is now.
+    /// The revision that the caller last saw. The revert is refused if the range has changed since. `None` uses the
+    /// current one.
     pub seen: Option<Revision>,
-    /// Also keys that hang on leases.
+    /// Also reverts keys that are attached to leases.
     pub leased: bool,
 }
 
-/// What a revert comes to.
+/// The changes that a revert would make.
 #[derive(Debug, Clone)]
 pub struct RevertPlan {
     pub range: KeyRange,
     pub seen: Revision,
     pub to: Revision,
     pub leased: bool,
-    /// From `seen` to `to`, in key order.
+    /// The differences from `seen` to `to`, in key order.
     pub changes: Vec<Difference>,
-    /// Keys that differ, too, and are left alone, since they hang on leases.
+    /// The number of keys that also differ, but are skipped because they are attached to leases.
     pub left: u64,
 }
 
@@ -46,11 +47,11 @@ pub struct RevertPlan {
 pub struct RevertReply {
     pub written: u64,
     pub deleted: u64,
-    /// At which it was done; the store's, if there was nothing to do.
+    /// The revision of the revert, or the store's current one if there was nothing to do.
     pub revision: Revision,
 }
 
-/// What came before stays as it is: it takes no other look at the newest state.
+/// Past revisions never change, so reading them needs no further barrier.
 const STALE: ReadOptions = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
 impl Past<'_> {
@@ -134,7 +135,7 @@ impl Past<'_> {
                 }
                 size += difference.key.len() + difference.after.as_ref().map_or(0, |kv| kv.value.len());
                 keys += 1;
-                // Beyond a limit the rest is only counted, so that the refusal has the real size.
+                // Beyond a limit, keep counting so that the error reports the real size.
                 if keys <= limits::REVERT_KEYS_MAX && size <= limits::REVERT_BYTES_MAX {
                     plan.changes.push(difference);
                 }
@@ -195,7 +196,7 @@ impl Past<'_> {
                 view.surely_reached(view.now_ms().saturating_sub(millis(age))).unwrap_or(compacted)
             }
         };
-        // Keeping more than there is asks for nothing; only an explicit revision can be wrong.
+        // Keeping more history than exists is a no-op. Only an explicit revision can be an error.
         if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
             view.allows(&context.caller, &Command::Compact { revision })?;
             return Ok(Answer::new(self.core.header_at(current), compacted));
@@ -214,7 +215,7 @@ impl Past<'_> {
     }
 }
 
-/// As the key is now; one that is gone, as it was then.
+/// Whether the key is attached to a lease now or, if it has been deleted, was at the target revision.
 fn hangs_on_lease(difference: &Difference) -> bool {
     difference.before.as_ref().or(difference.after.as_ref()).is_some_and(|kv| kv.lease != 0)
 }

@@ -1,4 +1,5 @@
-//! The questions that members ask each other. The order of variants and fields is part of the peer protocol.
+//! The requests ("questions") that members send each other. The order of variants and fields is part of the peer
+//! protocol.
 
 use super::core::Core;
 use crate::model::namespace::DEFAULT_ID;
@@ -19,21 +20,21 @@ pub(super) enum Room {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
-    /// The answer is the TTL and the revision at which it was read.
+    /// Renews a lease. The answer is the TTL and the revision at which it was read.
     KeepAlive { caller: Caller, id: LeaseId },
     /// The answer is the remaining time of each lease, as a `Vec<Option<u64>>`.
     Left(Vec<LeaseId>),
     /// Replaces the state with this staged backup. The answer is the new revision.
     Restore([u8; 32]),
-    /// The answer is a `Renewed`.
+    /// Renews a batch of leases. The answer is a `Renewed`.
     KeepAlives(Vec<(Caller, LeaseId)>),
-    /// Asks any member who watches these keys. The answer is a `Vec<Watched>`.
+    /// Asks any member for its watchers of these keys. The answer is a `Vec<Watched>`.
     Watched(Vec<Bytes>),
     /// A question about a namespace other than `default`.
     In { namespace: NamespaceId, question: Box<Question> },
-    /// As `Restore`, but the backup's leases are kept.
+    /// Like `Restore`, but the backup's leases are kept.
     RestoreWithLeases([u8; 32]),
-    /// Tells every member what a member whose disk is or was low has found.
+    /// A disk space report to all members, from a member whose disk is or was low.
     Room { member: u64, room: Room },
     /// Asks any member for its id and its ports for namespaces.
     NamespacePorts,
@@ -54,7 +55,7 @@ impl Question {
 /// The leader's answer to a batch of renewals.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Renewed {
-    /// In the order of the batch. A lease with `None` has to be renewed by a question of its own.
+    /// The TTLs, in the order of the batch. A lease with `None` has to be renewed individually.
     pub(super) ttls_ms: Vec<Option<u64>>,
     pub(super) revision: Revision,
 }

@@ -44,7 +44,7 @@ impl QueueOrders {
             cache.remove(&oldest);
         }
         let order = cache.entry(range.start.clone()).or_insert_with(|| QueueOrder::new(range.clone()));
-        // Another request may have moved the order past `view`. Only a newer view knows the changes to take back.
+        // Another request may have moved the order past `view`. Only a newer view knows which changes to undo.
         let newer = (order.revision() > view.revision()).then(|| reader.view());
         let newer = newer.filter(|newer| newer.compacted_revision() <= revision);
         order.move_to(newer.as_ref().unwrap_or(view), revision)?;

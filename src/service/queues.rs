@@ -1,10 +1,10 @@
-//! Queues of keys on leases below any name, as etcd's lock and election services make them:
-//! `<name>/<lease in hex>`, in the order of their create revisions, the first one holding.
+//! Queues of leased keys under any name, as etcd's lock and election services create them. Keys are `<name>/<lease in
+//! hex>`, ordered by create revision, and the first is the holder.
 //!
-//! Claims are such queues, too, so that whoever locks `_tenure/locks/deploy` here and whoever asks
-//! `claims` for the lock `deploy` exclude each other. Invariants: nobody is told that it is first unless it was when
-//! its own write was applied, or that was confirmed later at a linearizable view, lease included; an entry that a
-//! call made for itself goes when the call does.
+//! Claims are such queues too, so locking `_tenure/locks/deploy` here and acquiring the lock `deploy` through `claims`
+//! exclude each other. Invariants: a client is told that it is first only if it was when its own write was applied, or
+//! if a later linearizable read confirmed both entry and lease; an entry that a call created is removed if the call is
+//! abandoned.
 
 use super::claims::txns::put;
 use super::claims::{check_open, txns};
@@ -18,19 +18,20 @@ use crate::watch::{Kinds, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// For taking back what a call that went away has queued; after that the lease's TTL does it.
+/// The timeout for withdrawing the entry of an abandoned call. After that, it expires with its lease.
 const WITHDRAWAL: Duration = Duration::from_secs(5);
-/// A lease is renewed this often while its entry waits, or more often if its TTL asks for it.
+/// A lease is renewed this often while its entry waits, or more often if its TTL is short.
 const RENEW_AT_MOST: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone)]
 pub struct QueueRequest {
     pub name: Bytes,
-    /// Whose the entry is; `None` has one granted.
+    /// The lease to attach the entry to. `None` grants a new one.
     pub lease: Option<LeaseId>,
-    /// Of a lease that is granted.
+    /// The TTL of a newly granted lease.
     pub ttl_ms: u64,
-    /// What an entry is to hold, also one that is there already; `None` holds nothing and changes nothing.
+    /// The entry's value, which also overwrites that of an existing entry. `None` creates an empty entry and leaves an
+    /// existing one unchanged.
     pub value: Option<Bytes>,
 }
 
@@ -42,7 +43,7 @@ pub struct QueueEntry {
     pub lease: LeaseId,
 }
 
-/// Follows who is first.
+/// Observes the first entry of a queue.
 #[derive(Debug)]
 pub struct QueueObserver {
     service: Service,
@@ -59,7 +60,7 @@ struct Enqueued {
     revision: Revision,
 }
 
-/// Takes the entry back unless the call ends well.
+/// A guard that withdraws the entry unless the call succeeds.
 struct Withdrawal {
     service: Service,
     context: Context,
@@ -76,7 +77,7 @@ impl Drop for Withdrawal {
     }
 }
 
-/// What is below a name.
+/// Returns the range of keys under `<name>/`.
 fn below(name: &Bytes) -> KeyRange {
     let mut start = name.to_vec();
     start.push(b'/');
@@ -96,7 +97,7 @@ impl Queues<'_> {
     pub async fn enter(self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
         let range = below(&request.name);
         let (service, own) = (self.service.clone(), context.clone());
-        // A task of its own can withdraw the entry if the call is dropped meanwhile.
+        // Use a separate task, which can withdraw the entry if the call is dropped meanwhile.
         let Enqueued { entry, mut guard, revision } =
             self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?;
         let header = tokio::select! {
@@ -133,7 +134,7 @@ impl Queues<'_> {
             return Ok(Enqueued { entry, guard, revision: reply.revision });
         }
         self.core.wait_for_revision(reply.revision, context.timeout).await?;
-        // It was queued by another call, which it belongs to.
+        // Another call queued the entry and owns it, so this one does not withdraw it.
         let Some(OpReply::Range(found)) = reply.results.first() else { return Err(odd()) };
         let kv = found.kvs.first().ok_or_else(odd)?;
         let entry = QueueEntry { key, token: kv.create_revision, lease };
@@ -144,7 +145,8 @@ impl Queues<'_> {
         Ok(Enqueued { entry, guard, revision: reply.revision })
     }
 
-    /// `at` is the revision of an answer about the entry. This member has applied it.
+    /// Waits until the entry is first. `at` is the revision of an answer about the entry, which this member has
+    /// applied.
     async fn wait_for_turn(
         self,
         context: &Context,
@@ -161,8 +163,8 @@ impl Queues<'_> {
                 order.entries().range(..ahead).next_back().cloned()
             })
         };
-        // The answer is as good as a barrier for the state at its revision. Nobody has confirmed the deletions that
-        // this member applied since then, and they may be as old as the answer.
+        // The answer is as good as a barrier for the state at its revision. Deletions that this member applied since
+        // then are unconfirmed, and may be as stale as the answer.
         let mut confirmed = {
             let view = self.core.view();
             view.compacted_revision() <= at && predecessor(&view, at)?.is_none()
@@ -188,7 +190,7 @@ impl Queues<'_> {
             drop(view);
             let waited = match &mut before {
                 Some((key, waited)) if *key == earlier.key => waited,
-                // Registered first, then looked again: no change falls between.
+                // Register first and then read again, so that no change is missed.
                 _ => {
                     before = Some((earlier.key.clone(), hub.wait_key(earlier.key)?));
                     continue;
@@ -260,10 +262,11 @@ impl Queues<'_> {
 }
 
 impl QueueObserver {
-    /// The first entry, if that was not said yet; otherwise once there is another, or it says something else.
+    /// Returns the first entry if it has not been returned yet. Otherwise waits for another entry to be first, or for
+    /// the value to change.
     ///
     /// # Errors
-    /// At the end of this member, or if it cannot read.
+    /// This member is shutting down, or the read fails.
     pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
         if self.told.is_none() {
             self.service.core.ensure_rights_are_current(&self.context).await?;

@@ -1,5 +1,5 @@
-//! Rate limits: one stored value per key, below the hidden prefix; the policy comes with the request.
-//! Only apply knows the time that counts, so a look goes through the log as a take does.
+//! Rate limits. Each key has one stored value under the hidden prefix, and the policy comes with the request. Only
+//! apply knows the authoritative time, so reading a limit goes through the log just as taking permits does.
 
 use super::{Answer, Context, RateLimits};
 use crate::model::key::RATE_LIMIT_PREFIX;
@@ -14,7 +14,7 @@ pub struct RateState {
     pub reset_ms: u64,
 }
 
-/// Where a rate limit's timestamp is stored.
+/// Returns the key that stores a rate limit's timestamp.
 fn stored_at(key: &[u8]) -> Bytes {
     [RATE_LIMIT_PREFIX.as_bytes(), key].concat().into()
 }

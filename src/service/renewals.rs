@@ -1,10 +1,10 @@
-//! Renewals of leases on their way from this member to the leader, many in one question.
+//! Forwards lease renewals from this member to the leader in batches.
 //!
-//! One question is under way at a time; whoever comes meanwhile shares the next, so that any number of
-//! renewals costs the leader one check of its lead for each question. What takes the leader more than a look
-//! (a lease that is ending, or whose renewal is logged) is asked for alone. Invariants: the leader's check
-//! begins after each of its renewals was asked for; nobody waits for another's lease. There are never more
-//! waiting than there are requests. It must not know what becomes of a lease: the leader alone does.
+//! One batch is in flight at a time, and renewals that arrive meanwhile share the next, so each batch costs the leader
+//! one leadership check. A renewal that needs more than a lookup (its lease is being expired, or it must be logged) is
+//! sent individually. Invariants: the leader's check begins after every renewal in the batch was requested; no request
+//! waits for another's lease; the queue is never longer than the number of requests. It must not know what becomes of a
+//! lease: only the leader does.
 
 use super::questions::{Question, Renewed};
 use super::{Answer, Context, Parts, Service};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long one question may take before those in it ask alone.
+/// How long a batch may take before its renewals are sent individually.
 const QUESTION_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Renewals(Mutex<Gathered>);
 #[derive(Debug, Default)]
 struct Gathered {
     waiting: Vec<Waiting>,
-    /// A task asks, and will ask for all that wait.
+    /// A task is sending batches, and will pick up all waiting renewals.
     asking: bool,
 }
 
@@ -37,14 +37,14 @@ struct Waiting {
 }
 
 impl Renewals {
-    /// `true`: somebody has to begin asking.
+    /// Queues a renewal. Returns true if the caller has to start the sending task.
     fn add(&self, waiting: Waiting) -> bool {
         let mut gathered = self.0.lock();
         gathered.waiting.push(waiting);
         !std::mem::replace(&mut gathered.asking, true)
     }
 
-    /// Those of the next question; none, and nobody asks any more.
+    /// Takes the next batch. An empty one means that the sending task must stop.
     fn take(&self) -> Vec<Waiting> {
         let mut gathered = self.0.lock();
         let count = gathered.waiting.len().min(limits::RENEWALS_TOGETHER_MAX);

@@ -1,7 +1,7 @@
-//! Prepares for a new member to take a voter's place, also under the voter's own name and address.
+//! Prepares for a new member to replace a voter, possibly under the voter's own name and address.
 //!
-//! Invariants: the voters do not change here, so the cluster tolerates as much as before; every step can be repeated
-//! after an interruption. It must not know how the new member is started.
+//! Invariants: the voters do not change here, so the cluster tolerates as many failures as before; every step can be
+//! repeated after an interruption. It must not know how the new member is started.
 
 use super::cluster::CHANGE;
 use super::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember, millis};
@@ -15,7 +15,7 @@ const OUTGOING_SUFFIX: &str = "-replaced";
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Replacement {
     pub(crate) old: u64,
-    /// A learner.
+    /// The id of the new member, which is a learner.
     pub(crate) new: u64,
     pub(crate) has_joined: bool,
 }
@@ -38,7 +38,7 @@ impl Membership<'_> {
         self.apply_change(Change::Replace { old, new: id, max_lag, wait_ms: millis(wait) }, wait + CHANGE).await
     }
 
-    /// Finds the voter that is to go, and the name that it had before any replacement began.
+    /// Finds the voter being replaced, with the name that it had before any replacement began.
     pub(crate) fn find_outgoing(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let consensus = &self.core.parts().consensus;
         let find_voter =

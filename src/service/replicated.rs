@@ -1,19 +1,19 @@
-//! What apply decides by, and a leader has settings for: it proposes its own. And the feature level, which rises once
-//! every member can follow.
+//! The replicated settings, which apply depends on: the leader proposes its own configured values. Also the feature
+//! level, which rises once every member supports it.
 //!
-//! Invariant: nothing that a level brings is proposed below it.
+//! Invariant: a feature is never proposed below the level that introduced it.
 
 use super::{ClusterSettings, Context, Service};
 use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::model::{Command, Failure, Rejection};
 use std::time::Duration;
 
-/// How often the leader compares what is replicated with its settings.
+/// How often the leader compares the replicated settings with its own.
 const LOOK: Duration = Duration::from_millis(500);
-/// How often it asks the others for their release: every so many looks, while one is not ready.
+/// While a member is not ready for a higher level, the leader asks for the members' releases once in this many checks.
 const LOOKS_BETWEEN: u32 = 10;
 const WITHIN: Duration = Duration::from_secs(10);
-/// How long a member may take to say which release it is of.
+/// How long a member may take to report its release.
 const ABOUT: Duration = Duration::from_millis(500);
 /// Each level with the first release that supports it, newest first.
 const LEVELS: [(u32, [u64; 3]); 2] = [(FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FEATURE_LEVEL, [0, 2, 0])];
@@ -21,11 +21,11 @@ const LEVELS: [(u32, [u64; 3]); 2] = [(FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FE
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replicated {
     pub quota_bytes: u64,
-    /// The longest value, however it comes about: what a request may bring.
+    /// The maximum size of a value, however it is produced. It equals the request size limit.
     pub value_bytes_max: u64,
 }
 
-/// Runs until stopped, by the settings as they are at each look.
+/// Runs until stopped, and reads the current settings at each check.
 pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
     let mut looks = tokio::time::interval(LOOK);
     let mut until_asked = 0;
@@ -117,7 +117,7 @@ fn supported_level(version: &str) -> u32 {
     LEVELS.iter().find(|(_, release)| is_since(version, *release)).map_or(0, |(level, _)| *level)
 }
 
-/// The order of versions, as far as their numbers go.
+/// Whether `version` is `release` or later, comparing only the numbers.
 pub(super) fn is_since(version: &str, release: [u64; 3]) -> bool {
     let parts = version.split(['.', '-', '+']).map(|part| part.parse().unwrap_or(0));
     parts.take(release.len()).collect::<Vec<u64>>() >= release.to_vec()

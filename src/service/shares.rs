@@ -1,6 +1,6 @@
-//! What each namespace has of this member: bytes in flight, buffers of watches, requests a second.
+//! Each namespace's usage of this member: bytes in flight, watch buffers, and requests per second.
 //!
-//! Invariant: what is counted here is for this member alone, and forgotten with it and with the namespace.
+//! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
 use super::millis;
 use super::queue_orders::QueueOrders;
@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(super) struct Share {
     pub(super) in_flight: Arc<AtomicU64>,
     pub(super) buffered: Arc<AtomicU64>,
-    /// The first of its watches that wait for room for what they have to say: the others come after it.
+    /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
     pub(super) first: tokio::sync::Mutex<()>,
     requests: Mutex<Allowance>,
     pub(super) queue_orders: QueueOrders,
@@ -52,18 +52,18 @@ impl Shares {
     }
 }
 
-/// Requests that may still come: a second's worth after a second without any.
+/// A token bucket that holds at most one second's worth of requests.
 #[derive(Debug, Default)]
 struct Allowance {
-    /// In thousandths.
+    /// The requests left, in thousandths.
     left: u64,
-    /// When that was.
+    /// The time of the last refill.
     at_ms: u64,
 }
 
 impl Allowance {
     fn take(&mut self, a_second: u64, now: Duration) -> bool {
-        // 0 is before the first.
+        // Shift the clock by a second, so that the bucket is full at the first request.
         let now_ms = millis(now).saturating_add(1_000);
         let passed_ms = now_ms.saturating_sub(self.at_ms);
         self.left = self.left.saturating_add(passed_ms.saturating_mul(a_second)).min(a_second.saturating_mul(1_000));

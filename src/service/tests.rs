@@ -1,4 +1,4 @@
-//! Three members with all of the command core, over an in-memory transport.
+//! A test cluster of three members with the full command core, over an in-memory transport.
 
 use crate::env::{Clock, SeededEntropy, SystemClock, TaskSet};
 use crate::machine::{Changes, Readers};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// For hubs whose watchers never lag.
+/// An empty history, for hubs whose watchers never lag.
 #[derive(Debug)]
 struct NoHistory;
 
@@ -37,7 +37,7 @@ impl History for NoHistory {
     }
 }
 
-/// While it is closed, a change of thousands of keys takes as long as the test wants.
+/// Blocks the publishing of a change of thousands of keys for as long as the test keeps it closed.
 #[derive(Debug)]
 struct Gate {
     watchers: Watchers,
@@ -58,7 +58,7 @@ impl Publisher for Gate {
     }
 }
 
-/// Each member with its service, its lessor, and its hub, which wakes nobody until `wake_watchers`.
+/// The members, each with its service, lessor and hub. A hub wakes no watchers until `wake_watchers`.
 pub(super) struct Members {
     pub(super) cluster: Cluster,
     pub(super) services: BTreeMap<u64, Service>,
@@ -114,7 +114,7 @@ impl Members {
         Self { cluster, services, is_gate_closed, hubs, tasks }
     }
 
-    /// From here on this member's watchers are told what has changed, and what had.
+    /// Starts notifying this member's watchers, including of earlier changes.
     pub(super) fn wake_watchers(&self, id: u64) {
         self.tasks.spawn_until_stop("hub", self.hubs[&id].root().clone().run());
     }

@@ -5,18 +5,18 @@ use crate::model::{Event, EventKind, Reply, limits};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// Noted by what would have been proposed; all of a request's writes go into one.
+/// Collects the effects of the writes that a request would have proposed. All of its writes share one.
 #[derive(Debug, Default)]
 pub struct DryRun(Mutex<Option<Tried>>);
 
-/// What writes would come to.
+/// The effects that the writes would have.
 #[derive(Debug, Clone, Default)]
 pub struct Tried {
-    /// A transaction's conditions do not hold: what is told is its other branch.
+    /// A transaction's conditions do not hold, so the effects are those of its failure branch.
     pub failed: bool,
     pub written: u64,
     pub deleted: u64,
-    /// The first of them.
+    /// The first of the affected keys, up to a limit.
     pub keys: Vec<TriedKey>,
 }
 
@@ -34,7 +34,7 @@ pub enum KeyChange {
 }
 
 impl DryRun {
-    /// What was tried since the last call; `None`: nothing that would have been proposed.
+    /// Takes the effects recorded since the last call. `None` if nothing would have been proposed.
     pub fn take(&self) -> Option<Tried> {
         self.0.lock().take()
     }

@@ -1,4 +1,4 @@
-//! What `service` takes and gives, besides the model's own types.
+//! The request and reply types of `service`, besides the model's own.
 
 use super::audit::{self, Trail};
 use super::certificates::Certificates;
@@ -10,17 +10,17 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What every operation carries.
+/// The caller, timeout and options that accompany every operation.
 #[derive(Debug, Clone)]
 pub struct Context {
     pub caller: Caller,
     /// The server-side deadline, from now.
     pub timeout: Duration,
-    /// Claims that must hold where a write is applied; it does nothing otherwise.
+    /// Claims that must be held when a write is applied. Otherwise the write does nothing.
     pub fences: Vec<Fence>,
-    /// Where it is noted what the request does, if anybody wants to know.
+    /// The request's audit trail, if the audit log or an observer is active.
     pub trail: Option<Arc<Trail>>,
-    /// Nothing is proposed: what would become of it is noted here.
+    /// If set, nothing is proposed, and the effects that the writes would have are recorded here.
     pub dry_run: Option<Arc<DryRun>>,
 }
 
@@ -30,24 +30,24 @@ impl Context {
         Self { caller, timeout, fences: Vec::new(), trail: None, dry_run: None }
     }
 
-    /// Notes that keys are looked at.
+    /// Records a read of these keys in the audit trail.
     pub(super) fn reads(&self, range: &KeyRange) {
         if let Some(trail) = &self.trail {
             trail.read(range);
         }
     }
 
-    /// Notes the user that a request is about.
+    /// Records the user that a request is about in the audit trail.
     pub(super) fn note_user(&self, name: &str) {
         if let Some(trail) = &self.trail {
             trail.note_target("users", name);
         }
     }
 
-    /// Notes a member that is to be changed.
+    /// Records a member that is about to be changed, and checks that the change can be audited.
     ///
     /// # Errors
-    /// As `may_change`.
+    /// The same as for `may_change`.
     pub(super) fn changes_member(&self, name: &str) -> Result<(), Failure> {
         if let Some(trail) = &self.trail {
             trail.member(name);
@@ -55,24 +55,26 @@ impl Context {
         self.may_change()
     }
 
-    /// As `may_change`, for what is proposed: a renewal, or a read, changes nothing.
+    /// Like `may_change`, for a command. Renewals and reads change nothing, so they always pass.
     pub(super) fn may_propose(&self, command: &Command) -> Result<(), Failure> {
         if self.trail.is_some() && audit::changes(command) { self.may_change() } else { Ok(()) }
     }
 
+    /// Checks that a change can be audited.
+    ///
     /// # Errors
-    /// `Unaudited`: no change may go without its line, and none can be written.
+    /// `Unaudited`: the audit log is strict and cannot be written.
     fn may_change(&self) -> Result<(), Failure> {
         self.trail.as_ref().map_or(Ok(()), |trail| trail.may_change())
     }
 
-    /// For what is done on behalf of the same caller once the answer has begun.
+    /// Returns a context for work done for the same caller after the response has begun.
     #[must_use]
     pub fn later(&self, timeout: Duration) -> Self {
         Self { trail: self.trail.clone(), ..Self::new(self.caller.clone(), timeout) }
     }
 
-    /// For what the member does on its own.
+    /// Returns a context for work that the member does on its own.
     #[must_use]
     pub fn system(timeout: Duration) -> Self {
         Self::new(Caller::System, timeout)
@@ -83,7 +85,7 @@ impl Context {
 pub enum Consistency {
     #[default]
     Linearizable,
-    /// This member's applied state; older than the bound is answered by the leader.
+    /// Reads this member's applied state. If that is older than the bound, the leader has to confirm it first.
     Stale { max_staleness: Option<Duration> },
 }
 
@@ -94,7 +96,7 @@ pub struct ReadOptions {
     pub min_revision: Option<Revision>,
 }
 
-/// Who answered, and what the answer reflects.
+/// The member that answered, and the state that the answer reflects.
 #[derive(Debug, Clone)]
 pub struct Header {
     pub cluster_id: u64,
@@ -104,7 +106,7 @@ pub struct Header {
     pub term: u64,
     /// The store's revision that the answer reflects.
     pub revision: Revision,
-    /// For stale reads: how long ago this member last knew itself up to date.
+    /// For stale reads: how long ago this member last knew that it was up to date.
     pub staleness_ms: Option<u64>,
 }
 
@@ -112,7 +114,7 @@ pub struct Header {
 pub struct Answer<T> {
     pub header: Header,
     pub body: T,
-    /// The answer of an earlier request with the same idempotency key.
+    /// This is the stored answer of an earlier request with the same idempotency key.
     pub replayed: bool,
 }
 
@@ -137,22 +139,22 @@ pub struct WaitOp {
     pub wait: Duration,
 }
 
-/// What a watch follows, and how.
+/// The ranges and options of a watch.
 #[derive(Debug, Clone)]
 pub struct WatchRequest {
     /// 1 to `limits::WATCH_TARGETS_MAX` ranges, which may overlap.
     pub targets: Vec<KeyRange>,
     pub start: WatchStart,
-    /// First the state of all targets at one revision, unless `start` names a point to go on from.
+    /// First lists the state of all targets at one revision, unless `start` names a revision to resume from.
     pub initial: bool,
-    /// What becomes of a stream whose next events are compacted.
+    /// What to do if the stream's next events have been compacted.
     pub on_compacted: OnCompacted,
     pub kinds: Kinds,
-    /// Also give the state before each event, where it is not compacted.
+    /// Includes the state before each event, unless it has been compacted.
     pub prev: bool,
-    /// Leave the values of listed entries out (events always have theirs).
+    /// Omits the values of listed entries. Events always include theirs.
     pub keys_only: bool,
-    /// Say how far the stream is, this often.
+    /// The interval of progress notifications.
     pub progress_every: Option<Duration>,
     /// Wait, within the timeout, until this member has applied this revision.
     pub min_revision: Option<Revision>,
@@ -161,33 +163,33 @@ pub struct WatchRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WatchStart {
     Now,
-    /// For who knows the state at this revision: refused if that is compacted.
+    /// Starts after this revision, for a client that knows the state at it. Refused if it has been compacted.
     After(Revision),
-    /// The events of this revision and later; the compacted revision's own are still there.
+    /// Starts with the events of this revision. Those of the compacted revision itself are still available.
     At(Revision),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnCompacted {
     Fail,
-    /// Say so, give the whole state again, and go on from there.
+    /// Sends a reset and the whole state again, and continues from there.
     Resync,
 }
 
-/// What a watch stream says next.
+/// One message of a watch stream.
 #[derive(Debug, Clone)]
 pub enum WatchStep {
     /// A part of the state at one revision, in key order.
     Listed(Vec<KeyValue>),
-    /// The state at this revision is complete; what follows are its changes.
+    /// The state at this revision is complete. Changes to it follow.
     Synced(Revision),
     /// Whole revisions, in order; never empty.
     Changes(Vec<Change>),
-    /// Everything up to this revision has been said.
+    /// Everything up to this revision has been sent.
     Progress(Revision),
-    /// What was said before is void: the state at this revision follows, up to `Synced`.
+    /// The client must discard what it has received. The state at this revision follows, up to `Synced`.
     Reset(Revision),
-    /// The last step, unless the member is shutting down: `None` then ends the stream.
+    /// The stream has failed and ends here. At shutdown it ends with `None` instead.
     Failed(Failure),
 }
 
@@ -195,7 +197,7 @@ pub enum WatchStep {
 #[derive(Debug, Clone)]
 pub struct Change {
     pub events: RevisionEvents,
-    /// The state before each event, if it was asked for, is there and not compacted.
+    /// The state before each event, if it was requested, exists and has not been compacted.
     pub previous: Vec<Option<KeyValue>>,
 }
 
@@ -208,7 +210,7 @@ pub struct HashReply {
     pub applied_index: u64,
 }
 
-/// The bytes of a snapshot and what they are an image of.
+/// The bytes of a snapshot, with its revision and length.
 #[derive(Debug)]
 pub struct SnapshotStream {
     pub revision: Revision,
@@ -219,16 +221,16 @@ pub struct SnapshotStream {
 #[derive(Debug, Clone)]
 pub struct Check {
     pub name: &'static str,
-    /// `Err` says what is wrong.
+    /// The outcome. `Err` describes the problem.
     pub result: Result<(), String>,
-    /// Whether this member cannot serve without it; else it is only told.
+    /// Whether the member cannot serve if this check fails. Other checks are only reported.
     pub vital: bool,
 }
 
-/// Bytes of a file system.
+/// The free and total bytes of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// What an unprivileged writer could still write.
+    /// The bytes available to an unprivileged writer.
     pub free: u64,
     pub total: u64,
 }
@@ -246,14 +248,14 @@ pub struct Status {
     pub applied_index: u64,
     pub revision: Revision,
     pub compacted_revision: Revision,
-    /// Of the data directory's disk, once it was looked at.
+    /// The space on the data directory's disk, once it has been measured.
     pub disk_space: Option<DiskSpace>,
     /// Bytes of the data directory's files.
     pub db_bytes: u64,
     /// Logical bytes of live and retained data, as the quota counts them.
     pub db_bytes_in_use: u64,
     pub quota_bytes: u64,
-    /// Of the replicated state: what all members can follow.
+    /// The feature level of the replicated state, which all members support.
     pub feature_level: u32,
     pub keys: u64,
     pub leases: u64,
@@ -277,12 +279,12 @@ pub enum MemberRole {
 pub enum MemberStanding {
     Leader,
     Follower,
-    /// It answers, but nobody leads.
+    /// The member answers, but there is no leader.
     Candidate,
     Unreachable,
 }
 
-/// A member as the cluster sees it; what nobody could say is `None`.
+/// A member as the cluster sees it. Fields that no member could report are `None`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterMember {
     pub id: u64,
@@ -299,7 +301,7 @@ pub struct ClusterMember {
     pub db_bytes: Option<u64>,
 }
 
-/// A member as the membership has it.
+/// A member as recorded in the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownMember {
     pub id: u64,
@@ -313,27 +315,27 @@ pub struct KnownMember {
 pub struct ClusterReply {
     pub id: u64,
     pub members: Vec<ClusterMember>,
-    /// Voters that are needed for anything to be written.
+    /// The number of voters needed for a write.
     pub quorum: u64,
-    /// How many more voters may fail before that is lost.
+    /// How many more voters may fail before quorum is lost.
     pub tolerates: u64,
-    /// A leader, and every member answers.
+    /// There is a leader, and every member answers.
     pub healthy: bool,
 }
 
 /// A member to be added.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewMember {
-    /// Drawn by who asks; never used before.
+    /// A random id chosen by the caller. It must never have been used before.
     pub id: u64,
     pub name: String,
     pub peer_url: String,
     pub client_url: String,
-    /// As soon as it has caught up; otherwise it stays a learner until it is promoted.
+    /// Promotes the member as soon as it has caught up. Otherwise it stays a learner until it is promoted explicitly.
     pub to_vote: bool,
 }
 
-/// What is to be changed of a member; `None` stays.
+/// Changes to a member. `None` keeps the current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberPatch {
     pub name: Option<String>,

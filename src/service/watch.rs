@@ -1,9 +1,9 @@
-//! Watch streams: the state first if it is asked for, then every change, whatever the protocol.
+//! Watch streams, independent of the protocol: first the state if requested, then every change.
 //!
-//! Served from this member's applied state; no leader is asked. Invariants: the listing and the
-//! changes after it meet without a gap or an overlap; rights are asked for at the start and again with
-//! everything that is handed out; a stream holds what it handed out last and nothing else, within the
-//! member's budget; nothing is skipped, and what cannot be said any more is said to be missing.
+//! They are served from this member's applied state, without asking the leader. Invariants: the listing and the changes
+//! after it meet without a gap or an overlap; rights are checked at the start and again for everything that is sent; a
+//! stream holds only what it sent last, within the member's budget; nothing is skipped silently, and events that are no
+//! longer available are reported as missing.
 
 use super::admission::Taker;
 use super::auth::Rights;
@@ -24,13 +24,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior};
 
-/// How long a stream waits for its share of the budget: those whose readers have stalled are cut off.
+/// How long a stream waits for buffer space. Streams whose readers have stalled are cut off.
 const BUFFER_WAIT: Duration = Duration::from_secs(10);
 /// How long another member may take to list its watchers.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
-/// What an entry or event costs besides its key and value.
+/// The bytes charged for an entry or event besides its key and value.
 const ITEM_OVERHEAD_BYTES: usize = 192;
-/// Entries of one page of the listing.
+/// The number of entries per page of the listing.
 const PAGE_ENTRIES: u64 = 1_000;
 
 /// An open watch. Dropping it frees everything it holds.
@@ -40,18 +40,18 @@ pub struct WatchStream {
     caller: Caller,
     request: WatchRequest,
     watcher: Watcher,
-    /// Rights are looked at again when they may have changed, also where nothing happens.
+    /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
     rights: tokio::sync::watch::Receiver<Rights>,
     listing: Option<Box<Listing>>,
-    /// Taken from the watcher and not yet handed out: kept here while the budget is waited for.
+    /// Events taken from the watcher and not yet returned. They are kept here while waiting for buffer space.
     taken: Vec<RevisionEvents>,
     ticks: Option<Interval>,
-    /// The share of the budget for what was handed out last.
+    /// The budget reservation for the step that was returned last.
     buffered: Option<Admission>,
     ended: bool,
 }
 
-/// The state still to be given, at one revision.
+/// The part of the initial state that is still to be sent, at one revision.
 #[derive(Debug)]
 struct Listing {
     revision: Revision,
@@ -72,7 +72,7 @@ impl Watches<'_> {
         }
         request.targets.iter().for_each(|target| context.reads(target));
         self.core.ensure_rights_are_current(context).await?;
-        // Before the first look, so that no change falls between.
+        // Subscribe before the first check, so that no change is missed.
         let rights = self.service.auth().subscribe();
         let view = self.core.view();
         allowed(&view, &context.caller, &request.targets)?;
@@ -85,7 +85,7 @@ impl Watches<'_> {
         let revision = watcher.start();
         let ticks = request.progress_every.map(|every| {
             let mut ticks = tokio::time::interval(every);
-            // The first is due after a period, not at once.
+            // The first tick is due after one period, not immediately.
             ticks.reset();
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             ticks
@@ -123,7 +123,7 @@ impl Watches<'_> {
         }
     }
 
-    /// `default` counts the watches of all namespaces.
+    /// Counts this namespace's open watches. In `default`, counts those of all namespaces.
     pub(super) fn count_open(self) -> usize {
         let hubs = &self.core.parts().hubs;
         if self.core.is_default() { hubs.streams() } else { hubs.streams_of(self.core.namespace.id) }
@@ -188,8 +188,8 @@ fn allowed(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<(), Rej
     targets.iter().try_for_each(|target| view.allows(caller, target))
 }
 
-/// Watches of one caller that one task follows: their changes are read together while they are up with the store,
-/// and each says all else, and what it has to catch up with, itself.
+/// One caller's watches, served by one task. Their changes are read together while they are caught up. Each watch's own
+/// stream delivers all other messages, and does any catching up.
 #[derive(Debug)]
 pub struct WatchGroup {
     service: Service,
@@ -198,22 +198,23 @@ pub struct WatchGroup {
 }
 
 impl WatchGroup {
-    /// Returns when there may be changes for one of the watches. May be dropped and asked for again.
+    /// Waits until one of the watches may have changes. Cancel safe.
     pub async fn heard(&self) {
         self.group.heard().await;
     }
 
-    /// Which watches are up with the store now, and up to which revision their changes were handed out.
+    /// Returns the revision up to which changes have been delivered, and the watches that are caught up.
     #[must_use]
     pub fn standing(&self) -> (Revision, BTreeSet<i64>) {
         self.group.standing()
     }
 
-    /// Hands out the changes at hand, of each watch in turn by its id; never waits. A watch that may not have
-    /// them any more, or for which `hand` has no room and says so, takes them from its own stream. True if there
-    /// is more, of which it is heard again.
+    /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost its
+    /// permission, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
+    /// in which case `heard` completes again.
     pub fn read(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
-        // Of after the changes were published: whose rights ended before is not told of them.
+        // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
+        // them.
         let view = OnceCell::new();
         self.group.read(|Handed { tag, targets, revisions }| {
             let view = view.get_or_init(|| self.service.core.view());
@@ -232,7 +233,7 @@ impl WatchGroup {
     }
 }
 
-/// What was there before each of the events, where it is not compacted away.
+/// Returns the state before each event, unless it has been compacted.
 fn previous(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>>, Failure> {
     let read = |event: &Event| match event.prev.map(|prev| view.record(prev)) {
         Some(Ok(kv)) => Ok(Some(kv)),
@@ -243,12 +244,12 @@ fn previous(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>
 }
 
 impl WatchStream {
-    /// From now on the group hands out its changes while it is up with the store, under this id.
+    /// Joins a group, which delivers this watch's changes under `id` while it is caught up.
     pub fn join(&mut self, group: &WatchGroup, id: i64) {
         self.watcher.join(&group.group, Tag { id, prev: self.request.prev });
     }
 
-    /// Notes from where its reader has come, for who looks at slow ones.
+    /// Records the reader's user and address, for the report on slow watches.
     pub fn is_read_from(&self, address: Option<IpAddr>) {
         let user = self.caller.name().map(Into::into);
         self.watcher.is_read_by(Reader { user, address });
@@ -260,7 +261,7 @@ impl WatchStream {
         self.watcher.start()
     }
 
-    /// Everything up to this revision has been handed out; `None` while the start is in the future.
+    /// Returns the revision up to which everything has been delivered. `None` while the start is in the future.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
         match self.taken.first() {
@@ -269,13 +270,13 @@ impl WatchStream {
         }
     }
 
-    /// Makes `next` answer with `Progress` once no change is at hand.
+    /// Makes `next` return `Progress` once no change is pending.
     pub fn request_progress(&mut self) {
         self.watcher.request_progress();
     }
 
-    /// The next step; `None` once the stream has ended. To ask is to say that the step before has been
-    /// taken. May be dropped and called again: nothing is lost.
+    /// Returns the next step, or `None` once the stream has ended. Calling it releases the previous step's buffer
+    /// space. Cancel safe.
     pub async fn next(&mut self) -> Option<WatchStep> {
         self.buffered = None;
         if self.ended || self.watcher.is_over() {
@@ -317,7 +318,8 @@ impl WatchStream {
             if std::mem::take(&mut listing.reset_due) {
                 return Ok(Some(WatchStep::Reset(listing.revision)));
             }
-            // It is not for long, and every stream would have room for it as long as it lives.
+            // Box the future: listing is brief, and otherwise every stream would reserve memory for it as long as it
+            // lives.
             return Box::pin(self.list()).await.map(Some);
         }
         while self.taken.is_empty() {
@@ -336,7 +338,8 @@ impl WatchStream {
         self.changes().await.map(Some)
     }
 
-    /// Whoever changes rights nudges the watchers afterwards: of a change that is not seen here they hear.
+    /// Rechecks the rights if they may have changed. Watchers are nudged after every such change, so one that is missed
+    /// here wakes the stream later.
     fn look_at_rights(&mut self) -> Result<(), Rejection> {
         if !self.rights.has_changed().unwrap_or(false) {
             return Ok(());
@@ -345,7 +348,7 @@ impl WatchStream {
         allowed(&self.service.core.view(), &self.caller, &self.request.targets)
     }
 
-    /// Gathers what is at hand, up to a stream's bound.
+    /// Collects the events that are ready, up to a stream's byte limit.
     fn take(&mut self, first: RevisionEvents) {
         let mut bytes = events_bytes(&first.events);
         self.taken.push(first);
@@ -409,7 +412,7 @@ impl WatchStream {
         Err(Failure::Fault("a watch lost its listing".to_owned()))
     }
 
-    /// Takes a share of the member's budget for what is about to be handed out, to who may still have it then.
+    /// Reserves buffer space for what is about to be sent. If it had to wait, it rechecks the caller's rights.
     async fn buffer(&mut self, bytes: usize) -> Result<(), Failure> {
         let Watches { core, state: buffers, .. } = self.service.watches();
         let by = Taker { own: Arc::clone(&core.namespace.share.buffered), has_neighbours: core.has_neighbours() };
@@ -437,7 +440,7 @@ impl WatchStream {
     }
 }
 
-/// What the watcher says next, with a word on progress when it is due.
+/// Returns the watcher's next item, and requests progress whenever a tick is due.
 async fn watched(service: &Service, watcher: &mut Watcher, ticks: &mut Option<Interval>) -> WatchItem {
     loop {
         let Some(ticks) = ticks else { return watcher.next().await };
@@ -454,7 +457,7 @@ async fn watched(service: &Service, watcher: &mut Watcher, ticks: &mut Option<In
     }
 }
 
-/// The planted bug: one revision in two parts.
+/// Splits a revision in two, for the planted bug `WatchSplitsRevision`.
 #[cfg(debug_assertions)]
 fn halves(change: Change) -> Vec<Change> {
     let Change { events: RevisionEvents { revision, stamp, events }, previous } = change;

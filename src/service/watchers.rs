@@ -1,4 +1,4 @@
-//! Who is told what apply has done: those who watch, and who counts the time of leases.
+//! Passes applied changes to the watch hubs and to the lessor.
 
 use super::Lessor;
 use crate::machine::{Changes, Readers};

@@ -1,4 +1,4 @@
-//! What a certificate says.
+//! Reads the fields of a certificate.
 
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
@@ -6,27 +6,27 @@ use std::net::IpAddr;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// A certificate's words, for people and for telling whom it names.
+/// A certificate's fields, for display and for identifying its subject.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct About {
     pub subject: String,
-    /// The last one, as Go's library and so etcd take it.
+    /// The last common name in the subject, which is the one that Go's library, and so etcd, uses.
     pub common_name: Option<String>,
     pub dns: Vec<String>,
     pub uris: Vec<String>,
     pub addresses: Vec<IpAddr>,
     pub issuer: String,
-    /// In hexadecimal digits, as openssl shows it.
+    /// The serial number in hexadecimal, as openssl shows it.
     pub serial: String,
-    /// In seconds since 1970.
+    /// The validity period, in seconds since 1970.
     pub begins: i64,
     pub ends: i64,
     pub is_authority: bool,
-    /// What its key is known by.
+    /// The hash that identifies the certificate's public key.
     pub key_hash: u128,
 }
 
-/// Of who shows these.
+/// Returns the key hash of the chain's leaf certificate.
 #[must_use]
 pub(in crate::net) fn shown_key(chain: &[CertificateDer<'_>]) -> Option<u128> {
     chain.first().and_then(key_hash)
@@ -36,8 +36,10 @@ pub(super) fn key_hash(certificate: &CertificateDer<'_>) -> Option<u128> {
     about(certificate).ok().map(|about| about.key_hash)
 }
 
+/// Parses a certificate.
+///
 /// # Errors
-/// It is no certificate.
+/// The bytes are not a certificate.
 pub fn about(certificate: &CertificateDer<'_>) -> Result<About, String> {
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
     let mut about = About {
@@ -74,10 +76,10 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
-/// The end of the year 9999, which some authorities write for "never".
+/// The end of the year 9999, which some CAs use for "never expires".
 const NEVER: u64 = 253_402_300_799;
 
-/// A moment as people read it, in UTC.
+/// Formats seconds since 1970 as an RFC 3339 time in UTC.
 #[must_use]
 pub fn moment(seconds: i64) -> String {
     let since = std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default().min(NEVER));

@@ -1,4 +1,4 @@
-//! Trusts a file of certificates as OpenSSL's clients do: it may hold authorities, or a server's self-signed certificate.
+//! Trusts a certificate bundle as OpenSSL's clients do: it may hold CAs, or a server's self-signed certificate.
 
 use super::files::read_certificates;
 use super::{ClientTls, TlsError, provider};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use x509_parser::time::ASN1Time;
 
 impl ClientTls {
-    /// Trusts the certificates in this file, and the system's authorities.
+    /// Trusts the certificates in this file, and the system's CAs.
     pub(crate) fn load_bundle(path: &Path) -> Result<Self, TlsError> {
         let certificates = read_certificates(path)?;
         let mut roots = RootCertStore::empty();
@@ -50,7 +50,7 @@ impl ServerCertVerifier for Bundle {
         if !self.certificates.contains(shown) {
             return self.authorities.verify_server_cert(shown, intermediates, name, ocsp, now);
         }
-        // `openssl req -x509` marks its certificate as an authority's, and rustls refuses that for a server.
+        // `openssl req -x509` marks its certificate as a CA, and rustls refuses that for a server.
         verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
         if is_valid_at(shown, now) {
             Ok(ServerCertVerified::assertion())

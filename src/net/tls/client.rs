@@ -1,4 +1,4 @@
-//! How others are met by TLS: whom this end trusts, and what it shows.
+//! TLS for outgoing connections: which CAs to trust, and which certificate to present.
 
 use super::files::{read_certificates, read_key};
 use super::{TlsError, provider};
@@ -12,12 +12,12 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// What a client's TLS is made of.
+/// The files of a client's TLS configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientFiles {
-    /// Whom to trust; without a file, whom this system does.
+    /// The CA certificates to trust. `None` uses the system's.
     pub authorities: Option<PathBuf>,
-    /// To be shown to servers that ask for one, with its key.
+    /// The certificate to present to servers that ask for one. `key` is its private key.
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
 }
@@ -27,7 +27,7 @@ fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
     builder.map_err(|error| TlsError(format!("TLS cannot be spoken: {error}")))
 }
 
-/// A client's side of TLS, ready for use.
+/// A client's loaded TLS configuration.
 #[derive(Debug, Clone)]
 pub struct ClientTls(Arc<ClientConfig>);
 
@@ -36,16 +36,17 @@ impl ClientTls {
         Self(Arc::new(config))
     }
 
-    /// For who makes no such connections, and whose library wants to know how all the same.
+    /// Returns a configuration that trusts no server, for callers that make no TLS connections but whose library
+    /// requires one.
     ///
     /// # Errors
-    /// None that is known.
+    /// None are known.
     pub fn trusting_nobody() -> Result<Self, TlsError> {
         Ok(Self(Arc::new(builder()?.with_root_certificates(RootCertStore::empty()).with_no_client_auth())))
     }
 
     /// # Errors
-    /// A file cannot be read or does not hold what it should, or two do not fit together.
+    /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ClientFiles) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
         if let Some(path) = &files.authorities {
@@ -53,7 +54,7 @@ impl ClientTls {
                 roots.add(certificate).map_err(|error| TlsError::of(path, error))?;
             }
         } else {
-            // Some systems have certificates among theirs that nobody can read.
+            // Some system trust stores contain certificates that cannot be parsed.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
         let builder = builder()?.with_root_certificates(roots);
@@ -72,7 +73,7 @@ impl ClientTls {
         Ok(Self(Arc::new(config)))
     }
 
-    /// The same for HTTP/1.1; otherwise HTTP/2 is spoken.
+    /// Returns a copy that negotiates HTTP/1.1 instead of HTTP/2.
     #[must_use]
     pub fn http1(&self) -> Self {
         let mut config = self.config();
@@ -80,13 +81,13 @@ impl ClientTls {
         Self(Arc::new(config))
     }
 
-    /// For a library that makes connections by itself.
+    /// Returns the rustls configuration, for libraries that make their own connections.
     #[must_use]
     pub fn config(&self) -> ClientConfig {
         (*self.0).clone()
     }
 
-    /// The handshake with `HOST:PORT`.
+    /// Runs the TLS handshake with `HOST:PORT`.
     pub(in crate::net) async fn connect(&self, authority: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();

@@ -1,23 +1,23 @@
-//! Why a handshake failed, in words that say what to do.
+//! Turns TLS handshake errors into messages that say what to do.
 
 use super::about::moment;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::error::Error as StdError;
 use std::io;
 
-/// Why TLS failed, if that is what this error is of.
+/// Explains a TLS error. Returns `None` for other errors.
 #[must_use]
 pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
     find(error).map(explained)
 }
 
-/// Whether a handshake met something else than TLS.
+/// Whether the handshake failed because the peer does not speak TLS.
 #[must_use]
 pub fn speaks_no_tls(error: &io::Error) -> bool {
     matches!(find(error), Some(Error::InvalidMessage(_)))
 }
 
-/// Why there is no connection, if one end refused the other: then nothing was said over it.
+/// Returns the reason if one end refused the other in the handshake. In that case no request got through.
 #[must_use]
 pub fn refusal(error: &(dyn StdError + 'static)) -> Option<String> {
     let of_certificates = |alert: AlertDescription| {
@@ -49,7 +49,7 @@ pub fn refusal(error: &(dyn StdError + 'static)) -> Option<String> {
     None
 }
 
-/// Errors of connections hold others, not as their source.
+/// Finds the rustls error inside an `io::Error`, which does not expose it as its source.
 fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         Some(inner) => find(inner),
@@ -97,7 +97,7 @@ fn certificate(error: &CertificateError) -> String {
     }
 }
 
-/// What an alert means for who gets it.
+/// Explains an alert from the receiver's point of view.
 fn meaning(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::UnknownCA => "it does not trust the authority of the certificate shown to it".to_owned(),

@@ -1,4 +1,4 @@
-//! Certificates, keys and revocation lists as people save them: PEM with whatever stands around it, or DER.
+//! Reads certificates, keys and revocation lists as people save them: PEM with any surrounding text, or DER.
 
 use super::TlsError;
 use rustls::pki_types::pem::{PemObject, SectionKind};
@@ -7,17 +7,17 @@ use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
 
-/// A list of a large authority has some million entries.
+/// The revocation list of a large CA has millions of entries.
 const FILE_BYTES_MAX: u64 = 64 << 20;
-/// How DER begins, and no PEM does.
+/// The first byte of a DER file. No PEM file starts with it.
 const DER: u8 = 0x30;
 
 type Section = (SectionKind, Vec<u8>);
 
-/// All certificates of a file, in its order.
+/// Reads all certificates in a file, in order.
 ///
 /// # Errors
-/// There is none, or the file cannot be read.
+/// The file has none, or cannot be read.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bytes = read(path)?;
     if bytes.first() == Some(&DER) {
@@ -28,10 +28,10 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
     if found.is_empty() { Err(missing(path, &bytes, "certificate")) } else { Ok(found) }
 }
 
-/// The first private key of a file, in whichever of the three forms.
+/// Reads the first private key in a file: PKCS#1, PKCS#8 or SEC1.
 ///
 /// # Errors
-/// There is none, it is encrypted, or the file cannot be read.
+/// The file has none, the key is encrypted, or the file cannot be read.
 pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let bytes = read(path)?;
     if bytes.first() == Some(&DER) {
@@ -64,7 +64,7 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// Editors add byte order marks or choose UTF-16.
+/// Decodes a file as text. Some editors add a byte order mark or save as UTF-16.
 fn text(bytes: &[u8]) -> Cow<'_, str> {
     let utf16 = |order: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|pair| order([pair[0], pair[1]])).collect();
@@ -78,7 +78,7 @@ fn text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// What was copied out of YAML is indented.
+/// Parses the PEM sections. Lines are trimmed first, because PEM copied from YAML is indented.
 fn sections(path: &Path, bytes: &[u8]) -> Result<Vec<Section>, TlsError> {
     let lines: Vec<String> = text(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
     let found: Result<Vec<Section>, _> = Section::pem_slice_iter(lines.concat().as_bytes()).collect();

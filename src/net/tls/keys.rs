@@ -1,6 +1,7 @@
-//! A member's own key: what other members know it by, and what it signs for them.
+//! A member's own key, which identifies it to other members and signs statements for them.
 //!
-//! Invariants: who shows the key's certificate in a handshake has the key; nothing about either ever ends.
+//! Invariants: a peer that presents the key's certificate in a handshake holds the key; neither key nor certificate
+//! expires.
 
 use super::TlsError;
 use super::about::hash_public_key;
@@ -15,7 +16,7 @@ use std::fmt;
 use std::time::Duration;
 
 const NAME: &str = "tenure member";
-/// Nobody looks at the dates.
+/// A validity that never ends in practice. The dates are not checked.
 const ALWAYS: Validity = Validity { now_ms: 0, lasts: Duration::from_secs(8_000 * 365 * 24 * 3_600) };
 
 /// The public half of a member's key.
@@ -26,7 +27,8 @@ fn speaks_by(shown: u128) -> Vec<u8> {
     [&b"tenure: speaks by"[..], &shown.to_be_bytes()].concat()
 }
 
-/// The hash of the key by which others know who has shown a certificate, whose own key has the hash `shown`.
+/// Verifies an endorsement from `vouch_for`, and returns the hash of the member key that signed it. `shown` is the key
+/// hash of the certificate that the peer presented.
 #[must_use]
 pub fn known_by(vouched: &str, shown: u128) -> Option<u128> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(vouched).ok()?;
@@ -35,7 +37,7 @@ pub fn known_by(vouched: &str, shown: u128) -> Option<u128> {
     public.has_signed(&speaks_by(shown), signature.try_into().ok()?).then(|| public.hash())
 }
 
-/// Of a statement, by a member's key.
+/// A member key's signature over a statement.
 pub type Signature = [u8; 64];
 
 impl PublicKey {
@@ -44,7 +46,7 @@ impl PublicKey {
         hash_public_key(&self.0)
     }
 
-    /// Whether who has the other half has signed `statement`.
+    /// Whether `signature` is this key's valid signature over `statement`.
     #[must_use]
     pub fn has_signed(self, statement: &[u8], signature: &Signature) -> bool {
         let algorithms = super::provider().signature_verification_algorithms.all;
@@ -53,7 +55,7 @@ impl PublicKey {
     }
 }
 
-/// A whole key.
+/// A member's key pair, with its self-signed certificate.
 pub struct MemberKey {
     pair: KeyPair,
     public: PublicKey,
@@ -67,16 +69,16 @@ impl fmt::Debug for MemberKey {
 }
 
 impl MemberKey {
-    /// A new one, as PEM.
+    /// Generates a key and returns it as PEM.
     ///
     /// # Errors
-    /// There is no randomness.
+    /// No randomness is available.
     pub fn make() -> Result<String, TlsError> {
         KeyPair::generate_for(&PKCS_ED25519).map(|pair| pair.serialize_pem()).map_err(failed)
     }
 
     /// # Errors
-    /// It is no such key.
+    /// The text is not a member key.
     pub fn from_pem(text: &str) -> Result<Self, TlsError> {
         let no_key = || TlsError("this is no member's key".to_owned());
         let pair = KeyPair::from_pem(text).map_err(|_| no_key())?;
@@ -85,10 +87,10 @@ impl MemberKey {
         Ok(Self { pair, public: PublicKey(public), certificate: certificate.der().clone() })
     }
 
-    /// That who shows a certificate for another key has this one, too.
+    /// Signs an endorsement that the holder of the certificate with key hash `shown` also holds this key.
     ///
     /// # Errors
-    /// None that is known.
+    /// None are known.
     pub(super) fn vouch_for(&self, shown: u128) -> Result<String, TlsError> {
         let signature = self.sign(&speaks_by(shown))?;
         Ok(BASE64_URL_SAFE_NO_PAD.encode([&self.public.0[..], &signature].concat()))
@@ -110,7 +112,7 @@ impl MemberKey {
     }
 
     /// # Errors
-    /// None that is known.
+    /// None are known.
     pub fn sign(&self, statement: &[u8]) -> Result<Signature, TlsError> {
         let signature = self.pair.sign(statement).map_err(failed)?;
         signature.try_into().map_err(|_| TlsError("a signature has another length".to_owned()))

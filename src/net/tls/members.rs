@@ -1,6 +1,7 @@
-//! TLS between members: each shows its own key, and talks to whom it knows by another.
+//! TLS between members. Each presents its own key, and recognizes the others by theirs.
 //!
-//! Invariants: nobody is asked whether a key is good, and none ends; a caller always shows one, which others judge.
+//! Invariants: member keys need no CA and never expire; a caller always presents a key, and other modules decide
+//! whether to accept it.
 
 use super::about::{About, key_hash};
 use super::files::read_certificates;
@@ -21,21 +22,21 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What a member speaks to others with: its own key; or certificates of an authority that all members have, which say
-/// who may talk, while each is still known by its key.
+/// A member's TLS configuration for its peers. It uses either the member's own key, or certificates from a CA that all
+/// members share. The CA decides which peers may connect, but each member is still identified by its key.
 #[derive(Debug, Clone)]
 pub struct MemberTls {
     key: Arc<MemberKey>,
     served: watch::Receiver<Arc<Served>>,
-    /// Only who shows a certificate of the authority is spoken to.
+    /// Only peers with a certificate from the CA are accepted.
     pub is_by_authority: bool,
 }
 
-/// What calls are made with, as long as it is in force.
+/// The TLS configuration for outgoing calls. It is current until the certificates are reloaded.
 #[derive(Debug, Clone)]
 pub struct Calling {
     pub tls: ClientTls,
-    /// To be sent along, if the key that is shown is not this member's own.
+    /// The endorsement to send along if the presented key is not this member's own.
     pub vouched: Option<String>,
     by: Arc<Served>,
 }
@@ -54,10 +55,10 @@ impl Served {
         Ok(Self { config: Arc::new(config), shown, verifier: None, own, client_authorities, calls })
     }
 
-    /// With certificates for members, of whom `key` is one's own.
+    /// Loads CA-issued certificates for use between members. `key` is this member's own key.
     ///
     /// # Errors
-    /// As `load`.
+    /// The same as for `load`.
     pub fn load_for_members(files: &ServerFiles, key: &MemberKey) -> Result<Self, TlsError> {
         let served = Self::load(files)?;
         let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
@@ -73,7 +74,7 @@ impl Served {
 }
 
 impl MemberTls {
-    /// By the member's own key alone.
+    /// Creates a configuration that uses only the member's own key.
     ///
     /// # Errors
     /// The key cannot be used.
@@ -82,7 +83,7 @@ impl MemberTls {
         Ok(Self { key, served: served.subscribe(), is_by_authority: false })
     }
 
-    /// By what `load_for_members` makes.
+    /// Creates a configuration that uses the certificates from `load_for_members`.
     #[must_use]
     pub fn by_authority(key: Arc<MemberKey>, served: watch::Receiver<Arc<Served>>) -> Self {
         Self { key, served, is_by_authority: true }
@@ -93,16 +94,18 @@ impl MemberTls {
         &self.key
     }
 
-    /// For the port of a member. With its own key alone, who speaks no TLS is served, and what it may do is up to others.
+    /// Returns the TLS configuration of the peer port. Without a CA it also accepts plaintext, and other modules decide
+    /// what such a peer may do.
     #[must_use]
     pub fn port(&self) -> ServerTls {
         ServerTls::new(self.served.clone(), !self.is_by_authority)
     }
 
-    /// For calls to the member whose key has this hash; or to whoever answers, whose key is then looked at.
+    /// Returns the configuration for calling the member whose key hash is `known`. With `None` any key is accepted, and
+    /// the caller checks it afterwards.
     ///
     /// # Errors
-    /// None that is known.
+    /// None are known.
     pub fn calling(&self, known: Option<u128>) -> Result<Calling, TlsError> {
         let by = Arc::clone(&self.served.borrow());
         let Some(Calls { authority, vouched }) = &by.calls else { return Err(unusable("there is no key")) };
@@ -121,13 +124,13 @@ impl MemberTls {
         Ok(Calling { tls, vouched, by })
     }
 
-    /// What goes with a certificate that is shown: by which key its holder is known.
+    /// Returns the endorsement that links this member's certificate to its member key.
     #[must_use]
     pub fn vouched(&self) -> Option<String> {
         self.served.borrow().calls.as_ref().and_then(|calls| calls.vouched.clone())
     }
 
-    /// Whether nothing has been replaced since.
+    /// Whether `calling` is still current, that is, the certificates have not been reloaded since.
     #[must_use]
     pub fn still_calls_by(&self, calling: &Calling) -> bool {
         Arc::ptr_eq(&self.served.borrow(), &calling.by)
@@ -194,7 +197,7 @@ impl ClientCertVerifier for AnyKey {
     }
 }
 
-/// By the hash of its key, if there is one to know it by.
+/// Verifies a server by its key hash. With `None` it accepts any key.
 #[derive(Debug)]
 struct Known(Option<u128>);
 

@@ -1,4 +1,4 @@
-//! Certificates for who has no authority: one that is made here, what it issues, and what it revokes.
+//! A built-in CA for users who have none. It creates the CA, and issues and revokes certificates.
 
 use super::files::{read_certificates, read_key};
 use super::{About, TlsError, about};
@@ -11,23 +11,23 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
-/// Clocks differ: what is issued now is valid at once, everywhere.
+/// Certificates are backdated by this much, so that they are valid at once despite clock skew.
 const CLOCKS_DIFFER: Duration = Duration::from_secs(3_600);
 
-/// From when on, and for how long.
+/// A certificate's validity period.
 #[derive(Debug, Clone, Copy)]
 pub struct Validity {
-    /// By the wall clock, in milliseconds since 1970.
+    /// The wall clock time, in milliseconds since 1970.
     pub now_ms: u64,
     pub lasts: Duration,
 }
 
-/// For whom a certificate is.
+/// The subject of a certificate.
 #[derive(Debug, Clone, Copy)]
 pub enum Holder<'a> {
     /// A member, and the names and addresses at which clients reach it.
     Server { name: &'a str, hosts: &'a [String] },
-    /// A user by this name.
+    /// A user with this name.
     Client { user: &'a str },
 }
 
@@ -44,7 +44,7 @@ impl std::fmt::Debug for Issued {
     }
 }
 
-/// Whoever issues: a certificate that others trust, and its key.
+/// A CA: its certificate and its signing key.
 #[derive(Debug)]
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
@@ -52,10 +52,10 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// A new one.
+    /// Creates a CA with a new key and a self-signed certificate.
     ///
     /// # Errors
-    /// The name cannot stand in a certificate.
+    /// The name is not valid in a certificate.
     pub fn found(name: &str, validity: Validity) -> Result<Issued, TlsError> {
         let mut params = params(name, &[], validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -65,7 +65,7 @@ impl Authority {
     }
 
     /// # Errors
-    /// The files cannot be read, or are no authority's.
+    /// The files cannot be read, or do not belong to a CA.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let own = read_certificates(certificate)?.swap_remove(0);
         let about = about(&own).map_err(|why| TlsError::of(certificate, why))?;
@@ -78,7 +78,7 @@ impl Authority {
     }
 
     /// # Errors
-    /// A name cannot stand in a certificate.
+    /// A name is not valid in a certificate.
     pub fn issue(&self, holder: Holder<'_>, validity: Validity) -> Result<Issued, TlsError> {
         let mut params = match holder {
             Holder::Server { name, hosts } => params(name, hosts, validity)?,
@@ -97,10 +97,10 @@ impl Authority {
         Ok(Issued { certificate: certificate.pem(), key: pair.serialize_pem() })
     }
 
-    /// A list of these certificates, and of all that were in the one before, as PEM.
+    /// Returns a PEM revocation list with these certificates and all entries of the `former` list.
     ///
     /// # Errors
-    /// A file cannot be read, or its certificate is another authority's.
+    /// A file cannot be read, or its certificate was issued by another CA.
     pub fn revoke(&self, paths: &[PathBuf], former: Option<&Path>, validity: Validity) -> Result<String, TlsError> {
         let (begins, ends) = (UNIX_EPOCH + Duration::from_millis(validity.now_ms), validity.lasts);
         let mut revoked = former.map(read_revoked).transpose()?.unwrap_or_default();
@@ -153,10 +153,10 @@ fn read_revoked(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
     Ok(found)
 }
 
-/// A certificate that nobody vouches for: who meets it can only know it by itself.
+/// Creates a self-signed server certificate. Clients have to trust it directly.
 ///
 /// # Errors
-/// A name cannot stand in a certificate.
+/// A name is not valid in a certificate.
 pub fn self_signed(name: &str, hosts: &[String], validity: Validity) -> Result<Issued, TlsError> {
     let mut params = params(name, hosts, validity)?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -164,7 +164,7 @@ pub fn self_signed(name: &str, hosts: &[String], validity: Validity) -> Result<I
     self_signed_by(&params)
 }
 
-/// P-256: of the curves that everybody takes, the one that costs clients and members the least, by far.
+/// Generates a P-256 key. Among the universally supported curves, it is by far the cheapest for clients and members.
 fn new_pair() -> Result<KeyPair, TlsError> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
@@ -185,7 +185,7 @@ pub(super) fn params(name: &str, hosts: &[String], validity: Validity) -> Result
     Ok(params)
 }
 
-/// An address, a URI, or else the name of a host.
+/// Parses a subject alternative name: an IP address, a URI, or else a host name.
 fn alternative(host: &str) -> Result<SanType, TlsError> {
     let wrong = |error: rcgen::Error| TlsError(format!("{host:?} cannot stand in a certificate: {error}"));
     if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {

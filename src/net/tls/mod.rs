@@ -1,8 +1,8 @@
-//! TLS for both ends of a connection: what certificates and keys say, how a port offers them, and how others are met.
+//! TLS for both ends of a connection: reading certificates and keys, and configuring servers and clients.
 //!
-//! Invariants: one crypto provider (ring) for everything; a file that cannot be used is named with its cause, and
-//! replaces nothing; each handshake looks at certificates anew, as no session is ever resumed. The only home of
-//! rustls. It must not know who may do what.
+//! Invariants: one crypto provider (ring) is used for everything; an unusable file is reported with its path and the
+//! cause, and replaces nothing; every handshake verifies certificates, because sessions are never resumed. Only this
+//! module uses rustls. It must not know who may do what.
 
 mod about;
 mod bundle;
@@ -32,7 +32,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use thiserror::Error;
 
-/// Why a certificate, a key or a list cannot be used; begins with its file.
+/// The reason why a certificate, key or revocation list cannot be used. The message starts with the file's path.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct TlsError(String);
@@ -44,17 +44,17 @@ impl TlsError {
     }
 }
 
-/// For clients of libraries that ask the process for what TLS is made of.
+/// Installs the process-wide default crypto provider, for libraries that rely on it.
 pub fn provide() {
-    // Whoever was first has installed the same.
+    // An error means that an earlier call has installed the same provider.
     CryptoProvider::install_default(CryptoProvider::clone(&provider())).ok();
 }
 
 #[expect(deprecated, reason = "what it lacks, key exchange against quantum computers, ring has not")]
 fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
-    // A server of rustls takes P-384 wherever it may, which costs three times the handshake and one more round trip.
-    // Everybody who speaks TLS 1.3 has to know P-256.
+    // A rustls server picks P-384 whenever it can, which triples the cost of the handshake and adds a round trip. Every
+    // TLS 1.3 implementation must support P-256.
     let quick =
         || CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() };
     Arc::clone(PROVIDER.get_or_init(|| Arc::new(quick())))

@@ -1,7 +1,7 @@
-//! How a port offers TLS: its certificate, and which clients it lets in by theirs.
+//! The server side of TLS: a port's certificate, and the verification of client certificates.
 //!
-//! Invariants: what is served is replaced as a whole, or not at all; a client's certificate is verified at each
-//! handshake, and again whenever what it is verified by is replaced.
+//! Invariants: the configuration is replaced as a whole or not at all; a client's certificate is verified at each
+//! handshake, and again whenever the configuration is replaced.
 
 use super::files::{read_certificates, read_key, read_revocations};
 use super::suites::{Versions, restricted};
@@ -24,49 +24,49 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
-/// Whether clients show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// They are not asked for one.
+    /// Clients are not asked for a certificate.
     #[default]
     None,
-    /// One that is shown must be right.
+    /// A certificate is optional, but must be valid if presented.
     Optional,
     Required,
 }
 
-/// What a port's TLS is made of.
+/// The files and options of a port's TLS configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
-    /// Whose certificates clients may show.
+    /// The CAs that may issue client certificates.
     pub client_authorities: Option<PathBuf>,
     pub revocations: Option<PathBuf>,
     pub client_auth: ClientAuth,
-    /// A client's certificate must be for one of these hosts; none means any.
+    /// A client's certificate must be valid for one of these hosts. Empty allows any.
     pub client_hosts: Vec<String>,
-    /// The common name of a client's certificate must be one of these; none means any.
+    /// The common name of a client's certificate must be one of these. Empty allows any.
     pub client_names: Vec<String>,
     pub versions: Versions,
-    /// For TLS 1.2; none means all.
+    /// The cipher suites for TLS 1.2. Empty allows all.
     pub suites: Vec<String>,
 }
 
 impl ServerFiles {
-    /// All that is read.
+    /// Returns every file that this configuration reads.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         let optional = [&self.client_authorities, &self.revocations].into_iter().flatten();
         [&self.certificate, &self.key].into_iter().chain(optional).map(PathBuf::as_path)
     }
 }
 
-/// The files' content, ready for use.
+/// A port's loaded TLS configuration.
 pub struct Served {
     pub(super) config: Arc<ServerConfig>,
     pub(super) shown: Arc<CertifiedKey>,
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
-    /// Of the certificate that is shown to clients.
+    /// The fields of the certificate that the port presents.
     pub own: About,
     pub client_authorities: Vec<About>,
     /// `None` on client ports.
@@ -76,7 +76,7 @@ pub struct Served {
 /// The TLS configuration for outgoing calls to other members.
 #[derive(Debug)]
 pub(super) struct Calls {
-    /// Verifies the other member against the authority, if there is one.
+    /// Verifies the other member against the CA, if there is one.
     pub(super) authority: Option<Arc<WebPkiServerVerifier>>,
     /// Sent with the certificate, to prove which member's key stands behind it.
     pub(super) vouched: Option<String>,
@@ -90,7 +90,7 @@ impl fmt::Debug for Served {
 
 impl Served {
     /// # Errors
-    /// A file cannot be read or does not hold what it should, or two do not fit together.
+    /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
         let provider = restricted(provider(), &files.suites).map_err(TlsError)?;
         let chain = read_certificates(&files.certificate)?;
@@ -117,7 +117,7 @@ impl Served {
         }
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&shown))));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // Who resumes a session shows no certificate: a revoked one would get in.
+        // A client that resumes a session presents no certificate, so a revoked one would get in.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Self { config: Arc::new(config), shown, verifier, own, client_authorities, calls: None })
@@ -138,7 +138,7 @@ fn client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerifier>, 
     let verifier = |authority: &CertificateDer<'static>| {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone()).map_err(|error| TlsError::of(path, error))?;
-        // A list speaks for one authority; there may be others, and those between.
+        // A revocation list covers one CA. Other CAs and intermediates may have no list.
         let lists = lists.iter().filter(|list| may_speak_for(list, authority)).cloned();
         let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
             .with_crls(lists)
@@ -157,7 +157,8 @@ fn client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerifier>, 
     Ok((Arc::new(Clients { verifiers, hosts, names, hints }), abouts))
 }
 
-/// An authority that is replaced often has a successor of the same name, which did not sign the former's lists.
+/// Returns false if the list names this CA as its issuer but was not signed by it. A rotated CA often has a successor
+/// of the same name, which did not sign the old lists.
 fn may_speak_for(list: &CertificateRevocationListDer<'_>, authority: &CertificateDer<'_>) -> bool {
     let (Ok((_, list)), Ok((_, authority))) = (parse_x509_crl(list), parse_x509_certificate(authority)) else {
         return true;
@@ -165,14 +166,15 @@ fn may_speak_for(list: &CertificateRevocationListDer<'_>, authority: &Certificat
     list.issuer() != authority.subject() || list.verify_signature(authority.public_key()).is_ok()
 }
 
-/// Who gets in: by an authority each, so that one's lists are never held against another; and for which hosts.
+/// Verifies client certificates and checks their names. Each CA has its own verifier, so that one CA's revocation lists
+/// are never applied to another.
 #[derive(Debug)]
 struct Clients {
-    /// At least one.
+    /// Never empty.
     verifiers: Vec<Arc<dyn ClientCertVerifier>>,
-    /// None means any.
+    /// The allowed hosts. Empty allows any.
     hosts: Vec<ServerName<'static>>,
-    /// None means any.
+    /// The allowed common names. Empty allows any.
     names: Vec<String>,
     hints: Vec<DistinguishedName>,
 }
@@ -219,7 +221,7 @@ impl ClientCertVerifier for Clients {
         for verifier in &self.verifiers {
             match verifier.verify_client_cert(own, between, now) {
                 Ok(verified) => return self.ensure_meant(own).map(|()| verified),
-                // Whoever knows the certificate has more to say than who does not.
+                // Prefer the error from the CA that issued the certificate, which is more informative.
                 Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {}
                 Err(error) => refusal = error,
             }
@@ -250,18 +252,18 @@ impl ClientCertVerifier for Clients {
     }
 }
 
-/// A request's extension: the certificate that its client has shown, and that was found right.
+/// A request extension: the client's verified certificate.
 #[derive(Debug, Clone)]
 pub struct Certificate(pub Arc<About>);
 
-/// Which of a certificate's names is that of who shows it.
+/// Which field of a certificate gives the client's name.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Naming {
     #[default]
     CommonName,
     Dns,
     Uri,
-    /// It names nobody.
+    /// The certificate does not identify the client.
     None,
 }
 
@@ -278,18 +280,18 @@ impl Certificate {
     }
 }
 
-/// What a port offers now, and from when on it is something else.
+/// The TLS configuration of a port. It changes when certificate files are reloaded.
 #[derive(Debug, Clone)]
 pub struct ServerTls {
     served: watch::Receiver<Arc<Served>>,
     plaintext_too: bool,
 }
 
-/// A client's certificates, its own first.
+/// A client's certificate chain, leaf first.
 type Chain = Vec<CertificateDer<'static>>;
 
 impl ServerTls {
-    /// `plaintext_too`: who speaks no TLS is served as before.
+    /// With `plaintext_too`, the port also accepts connections without TLS.
     #[must_use]
     pub fn new(served: watch::Receiver<Arc<Served>>, plaintext_too: bool) -> Self {
         Self { served, plaintext_too }
@@ -299,7 +301,8 @@ impl ServerTls {
         self.plaintext_too
     }
 
-    /// The handshake, and what the client has shown; or why not, with the connection, on which the client is told.
+    /// Runs the handshake and returns the client's certificate chain. An error comes with the TCP stream, so that the
+    /// client can still read the alert.
     pub(in crate::net) async fn accept(
         &self,
         stream: TcpStream,
@@ -310,9 +313,9 @@ impl ServerTls {
         Ok((stream, chain))
     }
 
-    /// Ends once a client's certificate is revoked.
+    /// Completes when the client's certificate is revoked.
     pub(in crate::net) async fn revocation(mut self, chain: Chain) {
-        // Where nobody can be revoked, there is nothing to wait for.
+        // A client without a certificate can never be revoked.
         while !chain.is_empty() && self.served.changed().await.is_ok() {
             let served = Arc::clone(&self.served.borrow_and_update());
             if served.has_revoked(&chain) {

@@ -1,4 +1,4 @@
-//! Which versions of TLS and which cipher suites are offered, by the names that etcd and Go have for them.
+//! Selects the TLS versions and cipher suites to offer, by the names that etcd and Go use.
 
 use rustls::crypto::CryptoProvider;
 use rustls::{ALL_VERSIONS, ProtocolVersion, SupportedProtocolVersion};
@@ -33,18 +33,18 @@ impl Versions {
     }
 }
 
-/// Suites that Go has and that nobody should want.
+/// Whether this is one of the weak suites that Go supports.
 fn is_weak(name: &str) -> bool {
     name.starts_with("TLS_RSA_WITH_") || ["_CBC_", "_RC4_"].iter().any(|weak| name.contains(weak))
 }
 
-/// Go has two names for some.
+/// Whether two names mean the same suite. Go has two names for some.
 fn same(ours: &str, name: &str) -> bool {
     let ours = ours.replace("TLS13_", "TLS_");
     ours == name || ours.strip_suffix("_SHA256").is_some_and(|short| short.ends_with("POLY1305") && short == name)
 }
 
-/// With only these suites for TLS 1.2; those of TLS 1.3 are never chosen, and all there. Weak ones are left out.
+/// Restricts TLS 1.2 to the named suites, ignoring weak ones. All TLS 1.3 suites always stay enabled.
 pub(super) fn restricted(provider: Arc<CryptoProvider>, names: &[String]) -> Result<Arc<CryptoProvider>, String> {
     if names.is_empty() {
         return Ok(provider);

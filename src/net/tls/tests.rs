@@ -1,4 +1,4 @@
-//! Certificates from files, and who gets in by them.
+//! Tests of loading certificate files and of verifying clients.
 
 use super::*;
 use crate::env::TaskSet;
@@ -25,7 +25,7 @@ fn lasting(lasts: Duration) -> Validity {
     Validity { now_ms: u64::try_from(since.as_millis()).unwrap(), lasts }
 }
 
-/// An authority's directory.
+/// A CA and its directory.
 struct Office {
     dir: TempDir,
     authority: Authority,
@@ -59,7 +59,7 @@ impl Office {
         }
     }
 
-    /// What a client has that trusts this authority, and shows what another one issued.
+    /// Returns the files of a client that trusts this CA and presents a certificate issued by `of`.
     fn client(&self, of: &Office, user: &str, lasts: Duration) -> ClientFiles {
         let mut validity = lasting(DAY);
         if lasts.is_zero() {
@@ -120,7 +120,7 @@ impl Port {
         dialled.map_err(|error| root_cause(&error))
     }
 
-    /// Whom the port takes this client for, or why it does not talk to it.
+    /// Connects and returns the name that the port sees for this client, or the reason for the refusal.
     async fn meets(&self, files: &ClientFiles) -> Result<String, String> {
         let mut wire = self.connect(Security::Tls(ClientTls::load(files).unwrap().http1())).await?;
         ask(&mut wire).await
@@ -172,7 +172,7 @@ async fn who_gets_in_by_a_certificate_and_who_does_not() {
     port.end().await;
 }
 
-/// Others cost a server and its clients several times as much.
+/// Other key exchange groups cost a server and its clients several times as much.
 #[tokio::test]
 async fn a_client_that_knows_every_key_exchange_gets_the_cheapest() {
     let office = Office::new("ours");
@@ -338,7 +338,7 @@ fn what_is_wrong_with_a_file_is_said_with_its_name() {
     }
 }
 
-/// Authorities are replaced by others of the same name; a list speaks only for who signed it.
+/// A CA can be replaced by another of the same name. A revocation list applies only to the CA that signed it.
 #[tokio::test]
 async fn two_authorities_of_one_name_are_told_apart() {
     let (former, next) = (Office::new("ca"), Office::new("ca"));

@@ -1,25 +1,25 @@
-//! Which of very many things come most often, in a fixed amount of memory.
+//! Finds the most frequent items among very many, in a fixed amount of memory.
 //!
-//! The space-saving algorithm (Metwally, Agrawal, El Abbadi 2005): a thing that is new takes the place of the one with the
-//! lowest count, and that count with it. Invariants: a count is never too low, and too high by its `excess` at most;
-//! whatever is not among the things came no more often than `missed_max`; the counts add up to all that was counted.
+//! This is the space-saving algorithm (Metwally, Agrawal, El Abbadi 2005): a new item replaces the one with the lowest
+//! count, and inherits that count. Invariants: a count is never too low, and too high by at most its `excess`; an item
+//! that is not listed occurred at most `missed_max` times; the counts add up to the total that was counted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// A thing that came often.
+/// A frequent item and its count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heavy {
     pub thing: Arc<[u8]>,
     pub count: u64,
-    /// So many of them may have been others.
+    /// The most by which `count` may be too high.
     pub excess: u64,
-    /// Of those that were surely this thing: how many were to change it.
+    /// The number of writes among the occurrences that are certainly this item's.
     pub writes: u64,
 }
 
 impl Heavy {
-    /// What it belongs to, if it does, and what it is there: `looks` puts a zero between.
+    /// Splits the item into its owner, which may be empty, and its name. `looks` separates them with a zero byte.
     #[must_use]
     pub fn parts(&self) -> (&[u8], &[u8]) {
         let zero = self.thing.iter().position(|byte| *byte == 0).unwrap_or(0);
@@ -32,7 +32,7 @@ pub(super) struct Heaviest {
     places: HashMap<Arc<[u8]>, usize>,
     things: Vec<Heavy>,
     most: usize,
-    /// No count is below it; before `next` none is as low.
+    /// A lower bound for all counts. Every item before index `next` has a higher count.
     lowest: u64,
     next: usize,
 }
@@ -64,7 +64,8 @@ impl Heaviest {
         self.things[place] = Heavy { count: excess + 1, excess, ..new };
     }
 
-    /// Counts only rise, so what was passed is not looked at again until nothing is left that is as low.
+    /// Returns the index of an item with the lowest count. Counts only rise, so the scan resumes where it stopped until
+    /// no item that low is left.
     fn lightest(&mut self) -> usize {
         loop {
             if let Some(found) = self.things[self.next..].iter().position(|heavy| heavy.count == self.lowest) {
@@ -76,7 +77,7 @@ impl Heaviest {
         }
     }
 
-    /// The most often first, and how often something else may have come.
+    /// Returns the items, most frequent first, and an upper bound for the count of any other.
     pub(super) fn finish(mut self) -> Heavies {
         let missed_max = if self.things.len() < self.most {
             0
@@ -114,7 +115,7 @@ mod tests {
         assert_eq!(missed_max, 0);
     }
 
-    /// Against exact counts, for streams from even to steep.
+    /// Compares with exact counts, for distributions from uniform to heavily skewed.
     #[test]
     fn counts_are_as_exact_as_they_say() {
         for seed in 0..crate::test_settings::short_or_long(10, 60) {

@@ -1,8 +1,8 @@
-//! How long things took, in buckets that are an eighth wide.
+//! A latency histogram. Each bucket is at most an eighth as wide as the values in it.
 
-/// Up to about five hours.
+/// Enough buckets for about five hours.
 const BUCKETS: usize = 256;
-/// So many for each doubling.
+/// The number of buckets per doubling.
 const STEPS: u64 = 8;
 const STEPS_BITS: u32 = STEPS.trailing_zeros();
 
@@ -21,7 +21,7 @@ impl Latencies {
         *bucket = bucket.saturating_add(1);
     }
 
-    /// Those that are not empty: the longest time that is in it, in microseconds, and how many.
+    /// Returns the non-empty buckets as (upper bound in microseconds, count).
     pub(super) fn buckets(&self) -> Vec<(u64, u64)> {
         let filled = self.0.iter().enumerate().filter(|(_, count)| **count > 0);
         filled.map(|(at, count)| (longest(at), u64::from(*count))).collect()

@@ -1,7 +1,7 @@
-//! What requests are about while somebody looks, counted where the audit log hears of them.
+//! Live request statistics for `top`, collected at the same point as the audit log. A "look" is one observation period.
 //!
-//! Invariants: while nobody looks, a request costs one relaxed load of a flag; a look has memory of a fixed size, whatever
-//! is asked for, and gives it up when it ends.
+//! Invariants: while no look is active, a request costs one relaxed load of a flag; a look uses a fixed amount of
+//! memory whatever the requests are, and frees it when it ends.
 
 use super::heaviest::{Heavies, Heaviest};
 use super::latency::Latencies;
@@ -18,21 +18,21 @@ use std::time::Duration;
 
 const KEYS: usize = 512;
 const CLIENTS: usize = 256;
-/// A longer key counts by its beginning.
+/// Longer keys are truncated to this length for counting.
 const KEY_BYTES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 128;
 const LEVELS_MAX: usize = 8;
-/// Of a request that touches very many keys.
+/// The maximum number of keys counted for one request.
 pub(super) const TOUCHED_MAX: usize = 64;
 
-/// Who looks now.
+/// The active looks.
 #[derive(Debug, Default)]
 pub(super) struct Looks {
     is_any: AtomicBool,
     rounds: RwLock<Vec<Arc<Round>>>,
 }
 
-/// What one look has seen; nothing any more once it has ended, however long requests go on that began during it.
+/// The counts of one look. `None` once it has ended, even if requests that began during it are still running.
 #[derive(Debug)]
 pub(super) struct Round(Mutex<Option<Counts>>);
 
@@ -43,7 +43,7 @@ struct Counts {
     keys: Heaviest,
     prefixes: Heaviest,
     clients: Heaviest,
-    /// For names that are put together.
+    /// A scratch buffer for building names.
     text: Vec<u8>,
 }
 
@@ -54,7 +54,7 @@ struct Kind {
     latencies: Latencies,
 }
 
-/// A request that has been answered, or given up.
+/// A request that has been answered or abandoned.
 pub(super) struct Request<'a> {
     pub(super) api: &'static str,
     pub(super) operation: &'static str,
@@ -66,18 +66,18 @@ pub(super) struct Request<'a> {
     pub(super) namespace: Option<&'a str>,
     pub(super) writes: bool,
     pub(super) on: &'a [On],
-    /// Read, and not in `on`.
+    /// Keys that were read and are not listed in `on`.
     pub(super) reads: &'a [On],
 }
 
-/// What was seen.
+/// The result of a look.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub requests: u64,
-    /// The most frequent first.
+    /// Statistics per operation, most frequent first.
     pub kinds: Vec<SeenKind>,
     pub keys: Heavies,
-    /// Each ends with a slash.
+    /// The most frequent prefixes. Each ends with a slash.
     pub prefixes: Heavies,
     pub clients: Heavies,
 }
@@ -87,13 +87,13 @@ pub struct SeenKind {
     pub api: &'static str,
     pub operation: &'static str,
     pub requests: u64,
-    /// For want of the member's strength or health, not of a right or a key.
+    /// Requests that failed because the member was overloaded or unhealthy. A missing permission or key does not count.
     pub failed: u64,
-    /// The longest time in each bucket, in microseconds, and how many are in it.
+    /// The latency histogram as (upper bound in microseconds, count).
     pub latencies: Vec<(u64, u64)>,
 }
 
-/// One that goes on until it is dropped.
+/// An active look. It ends when dropped.
 #[derive(Debug)]
 pub struct Look {
     looks: Arc<Looks>,
@@ -102,11 +102,11 @@ pub struct Look {
 
 impl Looks {
     pub(super) fn rounds(&self) -> Vec<Arc<Round>> {
-        // What is counted need not begin or end at the same request for all.
+        // Relaxed is enough: counting need not start or stop at an exact request.
         if self.is_any.load(Ordering::Relaxed) { self.rounds.read().clone() } else { Vec::new() }
     }
 
-    /// `None`: as many look as may.
+    /// Starts a look. Returns `None` if the maximum number is already active.
     pub(super) fn begin(self: &Arc<Self>) -> Option<Look> {
         let mut rounds = self.rounds.write();
         if rounds.len() >= TOP_REQUESTS_MAX {
@@ -168,7 +168,7 @@ impl Counts {
         kind.latencies.add(u64::try_from(request.took.as_micros()).unwrap_or(u64::MAX));
         self.begin(request.user.map_or(b"", str::as_bytes));
         if let Some(address) = request.address {
-            // Memory takes whatever is written.
+            // Writing to a `Vec` cannot fail.
             write!(self.text, "{address}").ok();
         }
         self.clients.add(&self.text, request.writes);
@@ -180,7 +180,7 @@ impl Counts {
         }
     }
 
-    /// What a thing belongs to stands before it, and a zero between them.
+    /// Starts a name in the scratch buffer with its owner and a zero byte.
     fn begin(&mut self, owner: &[u8]) {
         self.text.clear();
         self.text.extend_from_slice(cut(owner, NAME_BYTES_MAX));
@@ -225,15 +225,15 @@ impl Counts {
     }
 }
 
-/// What all keys of a range begin with.
+/// Returns the common prefix of all keys in a range.
 fn in_common(range: &KeyRange) -> &[u8] {
     let Some(end) = &range.end else { return b"" };
     let same = range.start.iter().zip(end).take_while(|(start, end)| start == end).count();
-    // `app/` ends at `app0`: all its keys have the slash.
+    // The prefix `app/` ends at `app0`, but all its keys include the slash.
     if KeyRange::prefix(range.start.clone()) == *range { &range.start } else { &range.start[..same] }
 }
 
-/// A refusal that the request earned is none.
+/// Whether the outcome counts as a server-side failure. Errors caused by the request itself do not.
 fn is_failure(ending: Ending, status: &str) -> bool {
     const CODES: [&str; 6] = ["429", "ResourceExhausted", "Internal", "Unavailable", "DeadlineExceeded", "DataLoss"];
     ending == Ending::Unknown || status.starts_with('5') || CODES.contains(&status)

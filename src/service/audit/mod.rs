@@ -1,11 +1,11 @@
-//! Who did what: a line of JSON for each change, refusal, log-in and act of administration, and for reads by choice.
+//! The audit log: one line of JSON for each change, refusal, login and administrative action, and optionally for reads.
 //!
-//! Invariants: a request has one line, written when its answer begins, or when it is given up; what it sets off after
-//! that has lines of its own, with its id. Values, passwords and tokens are in none. Lines wait in memory for who writes
-//! them out, so many at most; what does not fit is counted, and told in a line of its own. Where no change may go without
-//! its line, none is made while they cannot be written.
+//! Invariants: a request has one line, written when its response begins or when it is abandoned; changes that it causes
+//! later get their own lines, with its id. No line contains values, passwords or tokens. Lines wait for the writer in a
+//! bounded buffer; those that do not fit are counted, and the count is logged in its own line. In strict mode, no
+//! change is made while lines cannot be written.
 //!
-//! Whoever looks at what is going on (`looks`) hears of the same requests in the same place, with or without a log.
+//! Live statistics (`looks`) are collected from the same requests at the same point, with or without a log.
 
 mod accounts;
 mod heaviest;
@@ -31,20 +31,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Lines that wait to be written; about as much again may be with who writes them.
+/// The size limit of the line buffer. The writer may hold about as much again.
 const WAITING_BYTES_MAX: usize = 8 << 20;
-/// Most lines are shorter.
+/// The initial capacity of a line. Most lines are shorter.
 const LINE_BYTES: usize = 320;
-/// A write for each line would cost more than the line.
+/// How long lines are batched. A write per line would cost more than building the line.
 const GATHER: Duration = Duration::from_millis(10);
 
-/// What is told besides what always is.
+/// Which reads are audited, in addition to the events that always are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum AuditedReads {
     #[default]
     None,
     All,
-    /// Of keys that begin with one of these.
+    /// Reads of keys under one of these prefixes.
     Below(Vec<KeyRange>),
 }
 
@@ -55,7 +55,7 @@ pub struct AuditOptions {
     pub strict: bool,
 }
 
-/// A line as it is written out, member by member: there is one for each write.
+/// A JSON line, serialized field by field because every write produces one.
 #[derive(Debug, Default)]
 struct Line(Vec<u8>);
 
@@ -82,7 +82,7 @@ impl Line {
         self.0.extend_from_slice(b"\":");
     }
 
-    /// Nothing that is told can fail to be JSON.
+    /// Appends a JSON value. Serialization cannot fail for the types that are logged.
     fn value(&mut self, value: &(impl Serialize + ?Sized)) {
         if serde_json::to_writer(&mut self.0, value).is_err() {
             self.0.extend_from_slice(b"null");
@@ -90,7 +90,7 @@ impl Line {
     }
 }
 
-/// The audit log of a member, and who looks at its requests now; without either it costs next to nothing. Cheap to clone.
+/// A member's audit log and its active looks. With neither, it costs next to nothing. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
     log: Option<Arc<Log>>,
@@ -110,9 +110,9 @@ struct Log {
 #[derive(Debug, Default)]
 struct Waiting {
     lines: Vec<u8>,
-    /// For want of room, and not told yet.
+    /// The number of lines dropped because the buffer was full, and not yet reported.
     lost: u64,
-    /// What was taken last cannot be written so far.
+    /// The writer has so far failed to write the last batch.
     is_stuck: bool,
 }
 
@@ -124,7 +124,7 @@ impl Audit {
         Self { log, looks: Arc::default() }
     }
 
-    /// For what a request does; `None` if nobody wants to know.
+    /// Starts the audit trail of a request. Returns `None` if there is no log and no active look.
     #[must_use]
     pub fn begin<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
         let rounds = self.looks.rounds();
@@ -132,13 +132,13 @@ impl Audit {
         is_told.then(|| Arc::new(Trail::new(self.log.clone(), rounds, &request())))
     }
 
-    /// Looks at what requests are about from now on; `None` if as many do as may.
+    /// Starts collecting live request statistics. Returns `None` if too many looks are active.
     #[must_use]
     pub fn look(&self) -> Option<Look> {
         self.looks.begin()
     }
 
-    /// Leases that ran out, with the keys that went with them.
+    /// Logs that a lease expired, with the keys that were deleted with it.
     pub fn expired(
         &self,
         namespace: Option<&Arc<str>>,
@@ -160,7 +160,7 @@ impl Audit {
         self.log.is_some()
     }
 
-    /// What is to be written next, at most all that waits; waits until there is something, and a moment for more.
+    /// Takes the next batch of lines to write. Waits for a first line, then briefly for more.
     pub async fn lines(&self) -> Vec<u8> {
         let Some(log) = &self.log else { return std::future::pending().await };
         loop {
@@ -175,20 +175,20 @@ impl Audit {
         }
     }
 
-    /// What `lines` would give now.
+    /// Takes the buffered lines without waiting.
     #[must_use]
     pub fn rest(&self) -> Vec<u8> {
         self.log.as_ref().map(|log| log.take()).unwrap_or_default()
     }
 
-    /// Whether what `lines` gave could be written at the last try.
+    /// Records whether the last attempt to write a batch from `lines` failed.
     pub fn set_stuck(&self, is_stuck: bool) {
         if let Some(log) = &self.log {
             log.waiting.lock().is_stuck = is_stuck;
         }
     }
 
-    /// Lines that were given out, and never written.
+    /// Counts lines that were taken but never written.
     pub fn lose(&self, lines: u64) {
         if let Some(log) = &self.log {
             log.metrics.audit_lost.inc_by(lines);
@@ -197,7 +197,7 @@ impl Audit {
 }
 
 impl Log {
-    /// No change may be made now, since it could not be told.
+    /// Whether changes must be refused now, because they could not be audited.
     fn forbids_changes(&self) -> bool {
         self.options.strict && {
             let waiting = self.waiting.lock();

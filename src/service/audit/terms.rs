@@ -15,7 +15,7 @@ pub enum Ending {
     /// The caller lacked a right, or was not authenticated.
     Refused,
     Failed,
-    /// It may have happened.
+    /// The outcome is unknown: the request may have taken effect.
     Unknown,
 }
 
@@ -30,7 +30,7 @@ impl Ending {
     }
 }
 
-/// Something that was changed, looked at or asked for.
+/// An object that a request changed, read or asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum On {
     Key(Bytes),
@@ -38,7 +38,7 @@ pub(super) enum On {
     Lease(LeaseId),
     User(String),
     Role(String),
-    /// A role that is taken from a user.
+    /// A role that is revoked from a user.
     RevokedRole(String),
     Token(String),
     Claims {

@@ -1,4 +1,4 @@
-//! What a request does, noted where it does it.
+//! The audit trail of one request. The code that handles the request adds notes to it along the way.
 
 use super::accounts::describe_change;
 use super::looks::{self, Round};
@@ -15,11 +15,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A line names things of at most so many bytes together, and counts the rest.
+/// A line lists objects up to this many bytes in total, and only counts the rest.
 const NAMED_BYTES_MAX: usize = 64 << 10;
 const ACCOUNT_CHANGES_MAX: usize = 256;
 
-/// How somebody came in.
+/// How the caller authenticated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Came {
     #[default]
@@ -28,9 +28,9 @@ pub enum Came {
     Token,
     Cookie,
     Certificate,
-    /// A lease's time, which is nobody's doing.
+    /// A lease expired, so there is no caller.
     Lease,
-    /// Whoever owns the member's host.
+    /// The owner of the member's host.
     Host,
 }
 
@@ -48,28 +48,28 @@ impl Came {
     }
 }
 
-/// What the door knows of a request.
+/// What the API layer knows about a request.
 #[derive(Debug, Default)]
 pub struct Request<'a> {
-    /// `rest`, `grpc` or `gateway`; `member` or `host` for what came through none.
+    /// `rest`, `grpc` or `gateway`; `member` or `host` for actions that did not come through an API.
     pub api: &'static str,
     pub operation: &'static str,
     pub address: Option<IpAddr>,
     pub request_id: &'a str,
-    /// It looks after the store, its users or its members, or is a log-in: told whatever becomes of it.
+    /// The request administers the store, its users or its members, or is a login. It is audited whatever its outcome.
     pub administers: bool,
-    /// It tells nothing of what is stored, whoever asks: nobody is told of it.
+    /// The request reveals no stored data to any caller, so it is not audited as a read.
     pub is_public: bool,
 }
 
-/// One request on its way.
+/// The audit record of one request in flight.
 #[derive(Debug)]
 pub struct Trail {
-    /// `None`: only those who look want to know.
+    /// `None` if the trail only feeds live statistics.
     log: Option<Arc<Log>>,
-    /// Of those who looked when it came.
+    /// The looks that were active when the request arrived.
     rounds: Vec<Arc<Round>>,
-    /// When that was, if anybody did.
+    /// The arrival time, or zero if no look was active.
     came: Duration,
     api: &'static str,
     operation: &'static str,
@@ -90,23 +90,23 @@ struct Notes {
     token_name: Option<String>,
     /// The operation's name that both APIs share.
     action: Option<&'static str>,
-    /// Other than the default one.
+    /// The namespace, unless it is the default one.
     namespace: Option<Arc<str>>,
     on: Vec<On>,
-    /// Read, while only those who look want to know of reads.
+    /// Keys that were read. Used only if a look is active and reads are not audited.
     looked_at: Vec<On>,
     bytes: usize,
     more: u64,
-    /// It was proposed, whatever became of it.
+    /// A change was proposed, whatever its outcome.
     changes: bool,
     refusal: Option<Failure>,
     account_changes: Vec<AccountChange>,
     /// Users or roles were changed by somebody else at the same moment.
     has_raced: bool,
-    /// Nothing was changed, nor meant to be.
+    /// The request is a dry run.
     is_trial: bool,
     revision: Option<Revision>,
-    /// Its answer has begun.
+    /// The response has begun.
     has_ended: bool,
 }
 
@@ -117,7 +117,7 @@ impl Trail {
         Self { log, rounds, came, api, operation, address, request_id, administers, is_public, notes }
     }
 
-    /// For one of several things that are asked for on a stream, each of which has its line.
+    /// Returns a trail for one request on a stream, which gets its own line.
     #[must_use]
     pub fn part(&self) -> Self {
         Self {
@@ -130,31 +130,31 @@ impl Trail {
         }
     }
 
-    /// It has no line of its own.
+    /// Suppresses this trail's line, because its parts have their own.
     pub fn is_told_in_parts(&self) {
         self.notes.lock().has_ended = true;
     }
 
-    /// Who asks, by what is shown, whether it is true or not.
+    /// Records the authentication method and the claimed user, verified or not.
     pub fn came(&self, by: Came, user: Option<&str>) {
         let mut notes = self.notes.lock();
         notes.by = by;
         notes.user = user.map(str::to_owned).or(notes.user.take());
     }
 
-    /// Where it is done.
+    /// Records the namespace that the request runs in.
     pub fn within(&self, namespace: &Arc<str>) {
         self.notes.lock().namespace = Some(Arc::clone(namespace));
     }
 
-    /// Whom the store takes them for.
+    /// Records the authenticated caller.
     pub fn identified(&self, caller: &Caller) {
         if let Some(name) = caller.name() {
             self.notes.lock().user = Some(name.to_owned());
         }
     }
 
-    /// Notes it if that was for want of a right, or of somebody known.
+    /// Records the failure if it is an authentication or permission error.
     pub fn failed(&self, failure: &Failure) {
         if failure.is_access_denied() {
             self.notes.lock().refusal = Some(failure.clone());
@@ -197,7 +197,7 @@ impl Trail {
     }
 
     pub(in super::super) fn read(&self, range: &KeyRange) {
-        // Nobody else may want to know which keys.
+        // Record the keys only if the log or a look needs them.
         if self.log.as_ref().is_some_and(|log| log.options.reads != AuditedReads::None) {
             self.notes.lock().add(On::keys(range));
         } else if !self.rounds.is_empty() {
@@ -208,10 +208,10 @@ impl Trail {
         }
     }
 
-    /// Before a change.
+    /// Checks that a change can be audited. Call it before making the change.
     ///
     /// # Errors
-    /// `Unaudited`: it could not be told.
+    /// `Unaudited`: the line could not be written.
     pub(in super::super) fn may_change(&self) -> Result<(), Failure> {
         if self.log.as_ref().is_some_and(|log| log.forbids_changes()) {
             Err(Failure::not_proposed(Why::Unaudited))
@@ -228,7 +228,7 @@ impl Trail {
         self.notes.lock().add(On::Member(name.to_owned()));
     }
 
-    /// A command that was sent to the log, and the answer, if there was one.
+    /// Records a proposed command, and its reply if there was one.
     pub(in super::super) fn proposed(&self, command: &Command, reply: Option<&Reply>, revision: Option<Revision>) {
         let mut notes = self.notes.lock();
         let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
@@ -247,7 +247,7 @@ impl Trail {
         }
     }
 
-    /// What it asks for is only tried out.
+    /// Marks the request as a dry run.
     pub(in super::super) fn tried(&self) {
         self.notes.lock().is_trial = true;
     }
@@ -260,7 +260,7 @@ impl Trail {
         keys.into_iter().for_each(|key| notes.add(On::Key(key)));
     }
 
-    /// Its answer begins: writes the line, if it is to have one.
+    /// Ends the trail when the response begins, and writes its line if the request is audited.
     pub fn ended(&self, ending: Ending, status: &str) {
         let mut notes = self.notes.lock();
         if !std::mem::replace(&mut notes.has_ended, true) {
@@ -269,7 +269,7 @@ impl Trail {
         }
     }
 
-    /// To those who look.
+    /// Adds the request to the active looks.
     fn show(&self, notes: &Notes, ending: Ending, status: &str) {
         if self.rounds.is_empty() {
             return;
@@ -373,12 +373,12 @@ impl Trail {
     }
 }
 
-/// Only where somebody looks: nobody else needs it.
+/// Reads the clock only if a look is active, since nothing else needs the time.
 fn now(rounds: &[Arc<Round>]) -> Duration {
     if rounds.is_empty() { Duration::ZERO } else { host_time() }
 }
 
-/// Whoever asked went away before there was an answer; what was under way has ended, too.
+/// Ends the trail with an unknown outcome if the client left before the response. Any work in flight has ended by then.
 impl Drop for Trail {
     fn drop(&mut self) {
         self.ended(Ending::Unknown, "");
@@ -386,14 +386,14 @@ impl Drop for Trail {
 }
 
 impl Notes {
-    /// Fresh notes about the same caller.
+    /// Returns fresh notes about the same caller.
     fn copy_caller(&self) -> Self {
         let Self { by, user, user_namespace, token_id, token_name, action, namespace, .. } = self.clone();
         Self { by, user, user_namespace, token_id, token_name, action, namespace, ..Self::default() }
     }
 
     fn add(&mut self, on: On) {
-        // A write that answers what was there reads and writes the same.
+        // A write that returns the previous value reads and writes the same key. List it once.
         if self.on.last() == Some(&on) {
             return;
         }
@@ -401,7 +401,7 @@ impl Notes {
         if self.bytes > NAMED_BYTES_MAX { self.more += 1 } else { self.on.push(on) }
     }
 
-    /// Notes what it is about.
+    /// Records the objects that a command touches.
     fn command(&mut self, command: &Command, succeeded: Option<bool>) {
         match command {
             Command::Txn(txn) => self.txn(txn, succeeded),
@@ -425,7 +425,7 @@ impl Notes {
         }
     }
 
-    /// Of the branch that was taken, or of both if that is not known.
+    /// Records the objects of the branch that was taken, or of both if that is not known.
     fn txn(&mut self, txn: &Txn, succeeded: Option<bool>) {
         let branches = [(&txn.success, succeeded != Some(false)), (&txn.failure, succeeded != Some(true))];
         for op in branches.iter().filter(|(_, is_taken)| *is_taken).flat_map(|(ops, _)| *ops) {
@@ -471,7 +471,7 @@ impl Notes {
     }
 }
 
-/// Whether it would change something. Under a condition that does not hold it changes nothing, and is told all the same.
+/// Whether the command could change something. A write whose condition fails changes nothing, but is still audited.
 pub(in super::super) fn changes(command: &Command) -> bool {
     match command {
         Command::Txn(txn) => writes(txn),

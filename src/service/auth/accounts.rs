@@ -1,7 +1,7 @@
-//! Manages users and turns authentication on and off. Changes of roles and named tokens are proposed here too.
+//! Manages users and turns authentication on and off. Changes to roles and named tokens are proposed here too.
 //!
-//! Invariants: a change is one proposal, so that nothing is half changed; if somebody else changed a user meanwhile,
-//! the user is read again; a failure after a change never says that nothing was changed.
+//! Invariants: a change is one proposal, so it is atomic; if a user was changed concurrently, the user is read again; a
+//! failure after a change never claims that nothing was changed.
 
 use super::password::Attempt;
 use super::{Password, names, refused};
@@ -13,12 +13,12 @@ use futures_util::future::join_all;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How often what is there is looked at again.
+/// How many times an update is attempted when it races with another change.
 const ATTEMPTS: usize = 4;
 const REVOCATIONS_AT_ONCE: usize = 64;
 /// How long a member may take to report its release.
 const ABOUT: Duration = Duration::from_millis(500);
-/// The first release that knows users.
+/// The first release that supports users.
 const SINCE_RELEASE: [u64; 3] = [0, 1, 0];
 
 impl Accounts<'_> {
@@ -185,7 +185,7 @@ impl Accounts<'_> {
         self.propose_change(context, AuthCommand::UserPassword { name, password }).await
     }
 
-    /// Changes the caller's password. It takes the current one, so that a leaked token cannot take over the account.
+    /// Changes the caller's password. It requires the current one, so that a leaked token cannot take over the account.
     pub(crate) async fn change_own_password(
         self,
         context: &Context,
@@ -204,7 +204,7 @@ impl Accounts<'_> {
             .pace_attempt(name, from, Box::pin(self.service.passwords().identify(attempt)))
             .await
         {
-            // A 401 would tell clients that their log-in has ended.
+            // A 401 would make clients think that their login has expired.
             Err(failure) if failure.is_access_denied() => {
                 context.trail.iter().for_each(|trail| trail.failed(&failure));
                 let problem = "this is not your current password: try again, or ask root for a new one".to_owned();
@@ -248,7 +248,8 @@ impl Accounts<'_> {
         self.propose_change(context, AuthCommand::UserDelete { name }).await
     }
 
-    /// Removes a user, and returns what the user held. `ends_leases` also works for a user who was removed before.
+    /// Removes a user, and returns what the user held. `ends_leases` revokes the user's leases, even if the user was
+    /// removed earlier.
     pub(crate) async fn delete_with_holdings(
         self,
         context: &Context,
@@ -275,7 +276,7 @@ impl Accounts<'_> {
         Ok(Answer::new(self.core.header(), Holdings { tokens: before.tokens, ..after }))
     }
 
-    /// Checks the caller's right first, because hashing is expensive.
+    /// Hashes a password. Checks the caller's permission first, because hashing is expensive.
     async fn hash_password(self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
         context.note_user(user);
         self.core.view().allows(&context.caller, &Need::Administer)?;
@@ -299,7 +300,7 @@ impl Accounts<'_> {
         self.propose_change(context, AuthCommand::All { changes }).await
     }
 
-    /// Returns the new revision of users and roles.
+    /// Proposes a change, and returns the new revision of users and roles.
     pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
         let command = Command::Auth(change.clone());
         crate::machine::validate(&command)?;
@@ -313,7 +314,7 @@ impl Accounts<'_> {
         }
         self.core.barrier(context).await?;
         let view = self.core.view();
-        // Others must not learn which names exist. Apply refuses them.
+        // Only administrators may learn which names exist. Other callers are refused at apply time.
         if view.allows(&context.caller, &Need::Administer).is_ok() {
             names::check_new_names(&view, &change)?;
         }
@@ -329,7 +330,8 @@ impl Accounts<'_> {
         Ok(Answer::new(answer.header, auth_revision))
     }
 
-    /// A member whose release predates users could not apply the log once there are any.
+    /// Raises the feature level for users, after checking that every member supports them. An older member could not
+    /// apply the log once there are any.
     async fn ensure_all_know_users(self, context: &Context) -> Result<(), Failure> {
         if self.core.view().feature_level() >= AUTH_FEATURE_LEVEL {
             return Ok(());
@@ -351,7 +353,7 @@ impl Accounts<'_> {
     }
 }
 
-/// Each once, as the tables keep them.
+/// Sorts and deduplicates roles, as the tables store them.
 fn in_order(mut roles: Vec<String>) -> Vec<String> {
     roles.sort();
     roles.dedup();

@@ -1,8 +1,8 @@
-//! From what a request shows to who asks, and in which namespace.
+//! Resolves a request's credentials to a caller and a namespace.
 //!
-//! Invariants: a token tells its namespace, so that it never counts in another, nor lands what it sends there; a
-//! namespace's own user comes first, and only where there is none that fits, the cluster's is asked for, whose root may
-//! be in all.
+//! Invariants: a token names its namespace, so it is never valid in another and its requests never end up in another; a
+//! namespace's own users are tried first, and the cluster's only if none matches. The cluster's root may enter every
+//! namespace.
 
 use super::jwt::{Bearer, OfNamespace};
 use super::password::{Attempt, Password};
@@ -15,10 +15,10 @@ use crate::service::{Answer, Context, Login, Service, millis};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How often a password is checked again because it was changed meanwhile.
+/// How many times a login is attempted if the password changes while it is being checked.
 const ISSUE_ATTEMPTS: usize = 4;
 
-/// Of which namespace a token says to be. A secret has no dot.
+/// Returns the namespace that a token claims to belong to. The secret part never contains a dot.
 fn namespace_of(token: &str) -> Option<OfNamespace<'_>> {
     if jwt::is_signed(token) {
         return jwt::namespace_of(token).map(OfNamespace::Numbered);
@@ -26,10 +26,10 @@ fn namespace_of(token: &str) -> Option<OfNamespace<'_>> {
     token.strip_prefix(MARK)?.split_once('.').map(|(name, _)| OfNamespace::Named(name))
 }
 
-/// Why a request was not let in.
+/// The reason why a request was refused.
 #[derive(Debug)]
 pub(crate) enum EntryRefusal {
-    /// This namespace has had as many requests in this second as it may.
+    /// This namespace has reached its limit of requests per second.
     OverRate(Service),
     Failed(Failure),
 }
@@ -50,7 +50,8 @@ impl From<Failure> for EntryRefusal {
 }
 
 impl Login<'_> {
-    /// Identifies the caller. Also returns a handle on the namespace that the request names, or else on its token's.
+    /// Identifies the caller. Also returns a handle on the namespace that the request names, or else on the token's
+    /// namespace.
     ///
     /// # Errors
     /// `InvalidToken`, `Failed`, `NamespaceNotFound`, or `PermissionDenied` if the token belongs to another namespace.
@@ -63,8 +64,8 @@ impl Login<'_> {
         self.try_enter(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
     }
 
-    /// Like `enter`, but tells a namespace's request limit from other overload. If no namespace is named and
-    /// the cluster does not know the user, `home` is tried.
+    /// Like `enter`, but distinguishes a namespace's rate limit from other overload. If no namespace is named and the
+    /// cluster does not know the user, `home` is tried.
     pub(crate) async fn try_enter(
         self,
         named: Option<&str>,
@@ -106,7 +107,7 @@ impl Login<'_> {
         }
     }
 
-    /// Returns a handle on a namespace for endpoints that are open to anybody.
+    /// Returns a handle on a namespace for public endpoints.
     ///
     /// # Errors
     /// `NamespaceNotFound`.
@@ -132,7 +133,7 @@ impl Login<'_> {
         found.ok_or_else(|| AuthRefusal::InvalidToken.into())
     }
 
-    /// Finds out who sent a request. While authentication is off, everybody is `Anonymous`.
+    /// Identifies the caller. While authentication is off, every caller is `Anonymous`.
     ///
     /// # Errors
     /// `InvalidToken` or `Failed` if the credentials are wrong.
@@ -170,7 +171,7 @@ impl Login<'_> {
         Ok(bearer)
     }
 
-    /// Tells the audit log who a caller is, and which token it showed.
+    /// Records the caller and its token in the audit trail.
     pub(crate) fn audit_caller(self, trail: &Trail, caller: &Caller, shown: Shown<'_>) {
         trail.identified(caller);
         if caller.name().is_none() {
@@ -203,7 +204,8 @@ impl Login<'_> {
         Ok(bearer)
     }
 
-    /// A request with credentials suggests that authentication is on, and this member may not have applied that yet.
+    /// Whether authentication is on, rechecked after a read barrier if it seems off. A request with credentials
+    /// suggests that this member has not applied the change yet.
     async fn confirm_auth_enabled(self) -> bool {
         if !self.service.auth().is_enabled() && self.core.parts().consensus.state().leader.is_some() {
             self.core.barrier(&Context::system(AUTHENTICATE)).await.ok();

@@ -23,7 +23,7 @@ impl PasswordState {
 }
 
 impl PasswordChecker<'_> {
-    /// Call this once, before any request.
+    /// Sets the password policy. Call this once, before any request.
     pub(crate) fn set_policy(self, policy: PasswordPolicy) {
         self.state.policy.get_or_init(|| policy);
     }
@@ -40,7 +40,7 @@ impl PasswordChecker<'_> {
         }
     }
 
-    /// Checks a password, and once more after a barrier in case this member lags behind.
+    /// Checks a password. If that fails, checks again after a read barrier in case this member lags behind.
     pub(super) async fn identify(self, attempt: Attempt<'_>) -> Result<Caller, Failure> {
         let caller = |since| self.core.view().caller(attempt.user.to_owned(), since);
         let here = self.core.view().credentials(attempt.user);
@@ -57,7 +57,8 @@ impl PasswordChecker<'_> {
         refused(AuthRefusal::Failed)
     }
 
-    /// If the password is right, returns the auth revision at which it was set. It takes as long for an unknown user.
+    /// Returns the auth revision at which the password was set, or `None` if it is wrong. The check takes just as long
+    /// for an unknown user.
     pub(super) async fn verify(
         self,
         stored: Option<&Credentials>,

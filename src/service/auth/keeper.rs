@@ -1,17 +1,17 @@
-//! What goes on in the background: tokens in use are renewed, those that have run out are removed, and
-//! streams hear of changed rights.
+//! Background tasks for authentication: they renew tokens in use, remove expired ones, and notify streams when rights
+//! change.
 //!
-//! Invariants: many uses make one renewal; nothing is proposed while no token is used or due; a change
-//! is told after it can be read.
+//! Invariants: many uses cause one renewal; nothing is proposed while no token is used or due; a change is announced
+//! only once it can be read.
 
 use crate::model::{AuthCommand, Command, NamespaceId, TokenHash};
 use crate::service::{Context, Service};
 use std::time::Duration;
 
-/// How often the leader looks whether a token is due.
+/// How often the leader checks for expired tokens.
 const LOOK: Duration = Duration::from_secs(1);
 const PROPOSE: Duration = Duration::from_secs(5);
-/// Batches that are applied meanwhile are looked at together.
+/// Batches that are applied within this time are checked together.
 const GATHER: Duration = Duration::from_millis(10);
 
 /// Runs until stopped.
@@ -19,7 +19,8 @@ pub async fn run(service: Service) {
     tokio::join!(tell(&service), renew(&service), expire(&service), record_logins(&service));
 }
 
-/// Compares while batches are applied, so that streams need look only when something has changed.
+/// Notifies streams when rights change. It compares as batches are applied, so that streams need to recheck only after
+/// a change.
 async fn tell(service: &Service) {
     let mut applied = service.core.parts().consensus.reads().watch_applied();
     loop {
@@ -65,17 +66,18 @@ async fn renew(service: &Service) {
             if let Ok(of) = service.namespace_table().find_by_id(namespace)
                 && propose(&of, AuthCommand::TokensRenew { hashes }).await
             {
-                // This member may apply it a moment later: until then they seem to be due.
+                // This member may apply the renewal a moment later. Until then the tokens would still seem due.
                 used.retain(|(of, _)| *of != namespace);
                 continue;
             }
-            // That may have been the last use, after which a token counts for its whole time all the same.
+            // Retry, because that may have been the last use, and the token must still last its full time after it.
             tokio::time::sleep(LOOK).await;
         }
     }
 }
 
-/// Log time stands still while nothing is written: where a token must have run out by now, time goes on with its removal.
+/// Removes expired tokens while this member leads. Log time stands still while nothing is written, so the leader
+/// estimates it, and the proposal then advances it.
 async fn expire(service: &Service) {
     let mut looks = tokio::time::interval(LOOK);
     loop {
@@ -93,7 +95,7 @@ async fn expire(service: &Service) {
     }
 }
 
-/// If a proposal fails, the user's next request asks for it again.
+/// Proposes pending login records. If a proposal fails, the user's next request queues it again.
 async fn record_logins(service: &Service) {
     loop {
         tokio::time::sleep(LOOK).await;

@@ -1,9 +1,8 @@
-//! Who asks: tokens and passwords become callers; users, roles and tokens are changed by proposals.
+//! Authentication: resolves tokens and passwords to callers, and changes users, roles and tokens through proposals.
 //!
-//! Invariants: what a caller may do is decided by `machine`, never here; a password leaves this module
-//! only as a salted hash, a token only towards who authenticated; hashing happens on the blocking pool,
-//! a bounded number at once; whatever a member lags behind, a token or password that counts is found
-//! behind a read barrier before it is refused.
+//! Invariants: `machine` decides what a caller may do, never this module; a password leaves this module only as a
+//! salted hash, and a token only to the client that authenticated; hashing runs on the blocking pool with bounded
+//! concurrency; a token or password is refused only after a read barrier, so a lagging member still finds a valid one.
 
 mod accounts;
 mod callers;
@@ -39,10 +38,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// For what is asked of the cluster before a request itself is looked at.
+/// The timeout for calls to the cluster that are made to authenticate a request.
 const AUTHENTICATE: Duration = Duration::from_secs(5);
 
-/// What a request shows of who sent it.
+/// The credentials that a request presents.
 #[derive(Clone, Copy)]
 pub enum Shown<'a> {
     Nothing,
@@ -51,7 +50,7 @@ pub enum Shown<'a> {
         user: &'a str,
         password: &'a str,
     },
-    /// Found right where the connection was made.
+    /// The name in a certificate that was verified in the TLS handshake.
     Certificate(&'a str),
 }
 
@@ -66,7 +65,7 @@ impl std::fmt::Debug for Shown<'_> {
     }
 }
 
-/// What an operation takes before it is looked at more closely: what it does to keys is checked where it does it.
+/// The callers that may attempt an operation. Access to keys is checked later, where the operation runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admits {
     Anybody,
@@ -74,17 +73,19 @@ pub enum Admits {
     Users,
     /// The role root.
     Root,
-    /// Who looks after the members.
+    /// Callers that may operate the members.
     Operators,
-    /// Who takes backups.
+    /// Callers that may take backups.
     Backups,
-    /// The role root, as far as this member knows: for what is this member's alone, and must work without a leader.
+    /// The role root, checked against local state. For operations that affect only this member and must work without a
+    /// leader.
     RootHere,
-    /// As `RootHere`, for who looks after the members.
+    /// Like `RootHere`, for operators.
     OperatorsHere,
 }
 
-/// Changes whenever somebody's rights may have: the cluster's status, and the count of changes in all namespaces.
+/// A value that changes whenever any rights may have changed: the cluster's status, and the count of changes in all
+/// namespaces.
 pub(super) type Rights = (AuthStatus, u64);
 
 /// Whether authentication is on, and the revision of users and roles.
@@ -94,10 +95,10 @@ pub struct AuthStatus {
     pub auth_revision: i64,
 }
 
-/// Signed tokens that count here besides those of the store's own.
+/// The kinds of JWT that this member accepts in addition to the store's own tokens.
 #[derive(Debug, Clone, Default)]
 pub struct Signed {
-    /// As etcd has them.
+    /// JWTs like etcd's.
     pub own: Option<Arc<OwnTokens>>,
     pub provider: Option<Arc<Provider>>,
 }
@@ -171,7 +172,7 @@ impl<'a> Auth<'a> {
             Admits::Anybody => return Ok(()),
             Admits::Users => Need::Grant,
             Admits::Root | Admits::Operators | Admits::Backups => {
-                // Without a leader and without authentication, the operation itself says what is missing.
+                // With no leader and no authentication, skip the barrier and let the operation report the problem.
                 if self.is_enabled() || self.core.parts().consensus.state().leader.is_some() {
                     let confirmed = self.core.barrier(&Context::system(timeout)).await;
                     if self.is_enabled() {

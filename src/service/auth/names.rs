@@ -30,7 +30,7 @@ pub(super) fn check_new_names(view: &View, command: &AuthCommand) -> Result<(), 
 fn check_name<'a>(kind: &str, name: &str, existing: impl Iterator<Item = &'a str>) -> Result<(), Rejection> {
     let similar: Vec<&str> = existing.filter(|other| are_alike(name, other)).collect();
     let problem = match similar.first() {
-        // Apply decides about a name that exists.
+        // An exact duplicate is handled at apply time.
         _ if similar.contains(&name) => return Ok(()),
         _ if name.contains(SEPARATOR) => "a name cannot contain a NUL character: leave it out".to_owned(),
         Some(other) => format!(

@@ -1,8 +1,8 @@
-//! Passwords: hashed and compared on the blocking pool, a bounded number at once and waiting.
+//! Hashes and verifies passwords on the blocking pool, with a bounded number running and waiting.
 //!
-//! Invariants: neither one user's passwords nor one client's take all places; it takes as long for a user that does
-//! not exist; what was found of a password, right or wrong, is remembered only under a keyed hash of it together with
-//! the stored hash it was compared with, so that it ends when that changes; nothing here shows or keeps a password.
+//! Invariants: no single user or client takes all queue slots; a check takes just as long for an unknown user; a
+//! result, right or wrong, is cached only under a keyed hash of the password together with the stored hash, so a
+//! password change invalidates it; nothing here prints or keeps a password.
 
 use super::places::{Mark, Places};
 use crate::env::{Clock, Entropy, TaskSet};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// As a client gave it.
+/// A plaintext password from a client.
 #[derive(Clone)]
 pub struct Password(String);
 
@@ -39,7 +39,7 @@ impl fmt::Debug for Password {
     }
 }
 
-/// A password shown as a user's.
+/// An attempt to authenticate with a password.
 #[derive(Clone, Copy)]
 pub(super) struct Attempt<'a> {
     pub(super) namespace: NamespaceId,
@@ -48,7 +48,7 @@ pub(super) struct Attempt<'a> {
     pub(super) from: Option<IpAddr>,
 }
 
-/// What was found of passwords lately, and until when that counts.
+/// A cache of recent password checks: the result, and when it expires.
 type Found = BTreeMap<Mark, (bool, Duration)>;
 
 pub(super) struct Passwords {
@@ -58,7 +58,7 @@ pub(super) struct Passwords {
     running: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
     places: Places,
-    /// Of this process.
+    /// A random key for keyed hashes, private to this process.
     key: [u8; 32],
     found: Arc<Mutex<Found>>,
 }
@@ -91,7 +91,7 @@ impl Passwords {
         }
     }
 
-    /// Does `work` when its turn comes; it keeps its place until it has ended, whether or not anybody still waits.
+    /// Queues `work` for the blocking pool. It keeps its slot until it has finished, even if the caller stops waiting.
     async fn in_turn<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
         let place = self.waiting.clone().try_acquire_owned();
         let place = place.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
@@ -115,10 +115,10 @@ impl Passwords {
         hashed.map(PasswordHash::new).ok_or_else(|| Failure::Fault("a password could not be hashed".to_owned()))
     }
 
-    /// Whether the password is the one that is stored for the user; never if none is.
+    /// Whether the password matches the stored hash. Always false if there is none.
     ///
     /// # Errors
-    /// `Overloaded`: too many others of this user's, or from there, are being checked.
+    /// `Overloaded`: too many checks are pending for this user or this address.
     pub(super) async fn is_right(&self, attempt: Attempt<'_>, stored: Option<&PasswordHash>) -> Result<bool, Failure> {
         let Attempt { namespace, user, password, from } = attempt;
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
@@ -136,13 +136,13 @@ impl Passwords {
         let salt: [u8; 16] = random(&*self.entropy);
         let (found, clock) = (Arc::clone(&self.found), Arc::clone(&self.clock));
         let compare = move || {
-            // Of many that show the same one at once, the first is hashed.
+            // If many requests present the same password at once, only the first is hashed.
             let known = recall(&found.lock(), &mark, clock.monotonic());
             let right = known.unwrap_or_else(|| {
                 let right = match stored {
                     Some(stored) => verify(&password, stored.as_str()),
                     None => {
-                        // As much work, for nothing.
+                        // Hash anyway, so that an unknown user takes just as long.
                         std::hint::black_box(hash(&password, &salt));
                         false
                     }
@@ -172,7 +172,8 @@ fn recall(found: &Found, mark: &Mark, now: Duration) -> Option<bool> {
 
 fn remember(found: &mut Found, mark: Mark, right: bool, now: Duration) {
     if found.len() >= limits::AUTH_REMEMBERED_MAX {
-        // The oldest, so that who tries passwords makes nobody else's be hashed with every request.
+        // Evict only the oldest entry, so that a client guessing passwords cannot force a hash for every request of
+        // other users.
         let oldest = found.iter().min_by_key(|(_, (_, until))| *until).map(|(mark, _)| *mark);
         oldest.and_then(|oldest| found.remove(&oldest));
     }
@@ -255,7 +256,7 @@ mod tests {
         let passwords = passwords(&clock);
         let hashed = passwords.hash(Password::new("one".into())).await.unwrap();
         let changed = passwords.hash(Password::new("two".into())).await.unwrap();
-        // With no place to wait, only what is remembered is answered.
+        // With the queue full, only cached results are returned.
         let recalled = async |password, stored| {
             let all = u32::try_from(passwords.waiting.available_permits()).unwrap();
             let places = passwords.waiting.clone().try_acquire_many_owned(all).unwrap();

@@ -1,7 +1,7 @@
-//! Who may wait for a password to be checked: places, shared among users and among addresses.
+//! Shares the queue slots ("places") for password checks among users and addresses.
 //!
-//! Invariants: no address ever has all places, nor all of those that one user has; whether a user exists decides
-//! nothing here; a place that is dropped is free.
+//! Invariants: no address ever holds all slots, nor all slots of one user; it makes no difference whether a user
+//! exists; dropping a slot frees it.
 
 use crate::model::limits;
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// A keyed hash that stands for a user name or a password.
 pub(super) type Mark = [u8; 32];
 
-/// What places are counted for.
+/// The key of a slot quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Share {
     User(Mark),
@@ -32,7 +32,7 @@ impl Share {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Places(Arc<Mutex<BTreeMap<Share, usize>>>);
 
-/// One place, of all the shares that it counts for.
+/// One slot, counted against each of its three quotas.
 #[derive(Debug)]
 pub(super) struct Place {
     of: Places,
@@ -40,7 +40,7 @@ pub(super) struct Place {
 }
 
 impl Places {
-    /// A place for a password of this user that came from there, if they have one left.
+    /// Takes a slot for checking this user's password from this address. Returns `None` if a quota is used up.
     pub(super) fn take(&self, user: Mark, from: Option<IpAddr>) -> Option<Place> {
         let from = from.map(network);
         let shares = [Share::User(user), Share::Address(from), Share::Both(user, from)];
@@ -72,7 +72,7 @@ impl Drop for Place {
     }
 }
 
-/// A host has a whole /64 of IPv6 to send from.
+/// Reduces an IPv6 address to its /64, because one host can send from all of it.
 pub(super) fn network(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,

@@ -1,7 +1,7 @@
 //! The optional password rules: a minimum length, and a delay after a failed attempt.
 //!
-//! Invariants: the delay applies to one user name from one address, and never refuses anybody; right and wrong passwords
-//! wait alike, so the wait reveals nothing. It must not know any password but a new one.
+//! Invariants: the delay applies to one user name from one address, and never refuses a request; right and wrong
+//! passwords wait equally long, so the wait reveals nothing. It must not know any password except a new one.
 
 use super::Password;
 use super::places::network;

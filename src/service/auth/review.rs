@@ -8,13 +8,13 @@ use crate::model::reserved::qualify_name;
 use crate::model::{Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
 
-/// A role that gives a right, and who has that role.
+/// A role that grants a right, and the users who have that role.
 #[derive(Debug, Clone)]
 pub(crate) struct Grant {
     pub(crate) role: String,
     pub(crate) namespace: String,
     pub(crate) coverage: Coverage,
-    /// `None` if the caller may not see them.
+    /// The role's users. `None` if the caller may not see them.
     pub(crate) users: Option<Vec<String>>,
     /// Claims of the identity provider that give the role, such as `groups=platform`.
     pub(crate) claims: Vec<String>,
@@ -70,7 +70,8 @@ impl Auth<'_> {
         Ok(Answer::new(header, Verdict { allowed, because }))
     }
 
-    /// Who has all or part of a right. This is for root, but `doctor` must be able to ask who the operators are.
+    /// Lists the roles and users that have all or part of a right. This is for root, except that `doctor` must be able
+    /// to list the operators.
     pub(crate) async fn list_grants(self, context: &Context, demand: &Demand) -> Result<Answer<Vec<Grant>>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let required =

@@ -24,7 +24,7 @@ pub(crate) struct RoleEdit {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoleInfo {
     pub name: String,
-    /// `None`: it may do everything.
+    /// The role's permissions. `None` means that it may do everything.
     pub permissions: Option<Vec<Permission>>,
     /// Set for a built-in role, which always exists and cannot be changed.
     pub ready: Option<ReadyRole>,
@@ -67,7 +67,7 @@ impl Roles<'_> {
         self.core.read(context, ReadOptions::default(), |view| view.role(&context.caller, name)).await
     }
 
-    /// What these roles allow, as far as this member knows.
+    /// Lists what these roles allow, as far as this member knows.
     pub(crate) fn list_rules(self, roles: &[String]) -> impl Iterator<Item = Rule> {
         let view = self.core.view();
         roles.iter().filter_map(move |role| view.find_role_rules(role)).flatten()
@@ -107,7 +107,7 @@ impl Roles<'_> {
     ) -> Result<Answer<StoredRole>, Failure> {
         let plan = |view: &View| {
             let old = match view.role(&context.caller, name) {
-                // Apply lets a store have its own `on-call` while nobody has the ready one.
+                // The state machine allows a custom `on-call` role while no user has the built-in one.
                 _ if view.is_builtin_role(name) && name == ON_CALL => None,
                 _ if view.is_builtin_role(name) => return refused(AuthRefusal::ReadyRole(name.to_owned())),
                 Ok(_) if !replaces => return refused(AuthRefusal::RoleExists(name.to_owned())),
@@ -151,7 +151,7 @@ impl Roles<'_> {
         self.carry_out_plan(context, plan).await
     }
 
-    /// Proposes the changes that `plan` returns, and plans again if somebody else was faster.
+    /// Proposes the changes that `plan` returns, and plans again if a concurrent change got there first.
     async fn carry_out_plan<T>(
         self,
         context: &Context,
@@ -159,7 +159,7 @@ impl Roles<'_> {
     ) -> Result<Answer<T>, Failure> {
         let clock = &self.core.parts().clock;
         let deadline = clock.monotonic() + context.timeout;
-        // Otherwise many concurrent plans would mostly defeat each other.
+        // Without the lock, concurrent plans would mostly invalidate each other.
         let _turn = tokio::time::timeout(context.timeout, self.state.0.lock()).await;
         while clock.monotonic() < deadline {
             let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
@@ -210,7 +210,7 @@ impl RoleEdit {
     }
 }
 
-/// The commands that give a role the `new` permissions. It is created if `old` is `None`.
+/// Returns the commands that give a role the `new` permissions. They create the role if `old` is `None`.
 fn plan_permissions(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
     let add = old.is_none().then(|| AuthCommand::RoleAdd { name: role.to_owned() });
     let old = old.unwrap_or_default();

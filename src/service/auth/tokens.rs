@@ -1,4 +1,4 @@
-//! Tokens: creating and ending them, finding their users, and deciding when a use has to be recorded.
+//! Creates and revokes tokens, finds their users, and decides when a use has to be recorded.
 //!
 //! Invariants: after each use a token stays valid for at least the promised time; many uses cause one renewal. It is
 //! therefore issued for longer than promised, and renewed while more than the promised time is left.
@@ -20,12 +20,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How often the use of a named token or of an account is noted, for who asks whether it is still needed.
+/// How often the use of a named token or an account is recorded, so that unused ones can be found.
 const NOTE_USE_MS: u64 = 3_600_000;
 /// The prefix of named tokens, and of all tokens outside `default`.
 pub(super) const MARK: &str = "tnr_";
 
-/// A token as its client gets it.
+/// A token's secret text, as the client receives it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token(pub(super) String);
 
@@ -48,14 +48,14 @@ impl std::fmt::Debug for Token {
 
 #[derive(Debug)]
 pub(in crate::service) struct TokenState {
-    /// How long one counts after its last use.
+    /// How long a token stays valid after its last use.
     pub(super) promised: Duration,
-    /// Log time as it was applied last, and when that was.
+    /// The last applied log time, and the monotonic time at which it was seen.
     pub(super) log_time: Mutex<(u64, Duration)>,
-    /// To be renewed, by namespace.
+    /// Tokens waiting to be renewed, with their namespaces.
     used: Mutex<BTreeSet<(NamespaceId, TokenHash)>>,
     pub(super) wanted: Notify,
-    /// Users whose log-in is to be recorded.
+    /// Users whose login is waiting to be recorded.
     pub(super) logins: Mutex<BTreeSet<(NamespaceId, String)>>,
     /// Whether `log_time` is known to include the time that this member was down.
     is_time_current: AtomicBool,
@@ -75,7 +75,7 @@ impl TokenState {
 
     fn note_use(&self, namespace: NamespaceId, hash: TokenHash) {
         let mut used = self.used.lock();
-        // When there are too many, the next use asks again.
+        // If the set is full, the token's next use tries again.
         if used.len() < limits::AUTH_RENEWALS_MAX && used.insert((namespace, hash)) {
             self.wanted.notify_one();
         }
@@ -86,13 +86,13 @@ impl TokenState {
     }
 }
 
-/// For how long a token is issued: half as long again as it counts after a use, as far as that goes.
+/// Returns the TTL to issue a token with: 1.5 times the promised time, capped at the maximum TTL.
 pub(super) fn issued_ms(promised_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 2).min(limits::AUTH_TOKEN_TTL_MAX_S * 1_000)
 }
 
-/// A token of which less is left is renewed when it is used: somewhat more than what is promised, as log time may be a
-/// tenth fast. Of one that was issued for no longer than that, it is nearly all.
+/// Returns the remaining time below which a use renews the token. It is somewhat more than the promised time, because
+/// log time may run 10% fast. For a token issued for no longer than that, it is nearly the whole TTL.
 fn renewed_below_ms(promised_ms: u64, issued_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 8).min(issued_ms - issued_ms / 32)
 }
@@ -101,15 +101,15 @@ pub(super) fn hash_of(token: &str) -> TokenHash {
     TokenHash::new(Sha256::digest(token.as_bytes()).into())
 }
 
-/// Whom a named token stands for.
+/// The identity that a named token acts as.
 #[derive(Debug, Clone)]
 pub enum KeyHolder {
     User(String),
-    /// A user of the token's name, made for it, without a password.
+    /// A new user with these roles, named after the token and without a password.
     Roles(Vec<String>),
 }
 
-/// Formats a token so that its text tells its namespace.
+/// Formats a token so that its text names its namespace.
 pub(super) fn token_of(namespace: &str, secret: &str) -> String {
     format!("{MARK}{namespace}.{secret}")
 }
@@ -142,7 +142,7 @@ impl Tokens<'_> {
                 (name.clone(), self.service.accounts().propose_changes(context, changes.collect()).await?.header)
             }
         };
-        // This member can only estimate it.
+        // This member can only estimate the creation time.
         let created_ms = self.estimate_log_time_ms();
         let ends_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
         let info = KeyInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
@@ -154,7 +154,7 @@ impl Tokens<'_> {
         self.service.accounts().propose_change(context, AuthCommand::KeyDelete { id }).await
     }
 
-    /// Ends a token, whoever holds it.
+    /// Revokes a token, whichever user holds it.
     pub async fn revoke(self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let end = AuthCommand::TokenEnd { hash: hash_of(token) };
@@ -182,7 +182,7 @@ impl Tokens<'_> {
         Ok(Bearer { caller: token.caller, ends_ms })
     }
 
-    /// Converts a named token's end from log time to wall time, and refuses the token if that has passed.
+    /// Converts a named token's expiry from log time to wall time, and refuses the token if it has expired.
     async fn check_end(self, ends_ms: u64) -> Result<u64, Failure> {
         let (wall_ms, is_current) = (self.core.parts().clock.wall_ms(), &self.state.is_time_current);
         // After a restart, log time lacks the downtime until something is written.
@@ -272,11 +272,11 @@ mod tests {
             assert!(issued <= promised * 3 / 2);
         }
         assert_eq!((issued_ms(5 * MINUTE), renewed_below_ms(5 * MINUTE, 450_000)), (450_000, 337_500));
-        // The longest that the store takes.
+        // The longest TTL that the store accepts.
         let most = 30 * DAY;
         assert_eq!(issued_ms(most), most);
         assert!(renewed_below_ms(most, most) > 29 * DAY);
-        // One that was issued for the promised time alone.
+        // A token that was issued for only the promised time.
         assert!(renewed_below_ms(5 * MINUTE, 5 * MINUTE) > 4 * MINUTE + 45_000);
     }
 }

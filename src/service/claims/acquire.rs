@@ -1,7 +1,7 @@
-//! Asking for a claim: at once or not at all, waiting for it, or only queueing.
+//! Acquires a claim: by trying once, by waiting for it, or by only joining the queue.
 //!
-//! Invariant: what is proposed for a client that goes away meanwhile is taken back: the proposal runs in
-//! a task of its own, and its result, unclaimed, leaves the queue.
+//! Invariant: a claim is withdrawn if its client disconnects during the proposal. The proposal runs in its own task,
+//! and a result that is never received leaves the queue when dropped.
 
 use super::place::{Hold, Place};
 use super::queue::{QueueHead, read_limit};
@@ -13,7 +13,7 @@ use crate::telemetry::Metrics;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// What became of asking.
+/// The outcome of a request for a claim.
 #[derive(Debug, Clone)]
 pub enum Acquired {
     Held(Claim),
@@ -21,16 +21,16 @@ pub enum Acquired {
     Refused { holder: Option<Claim>, waiting: u64, waited_ms: u64 },
 }
 
-/// A request's transaction, done.
+/// The result of a request's transaction.
 struct Done {
     place: Place,
-    /// As the transaction left it; none if a try found another's.
+    /// The claim as the transaction left it. `None` if a try found the name taken.
     claim: Option<Claim>,
     header: Header,
     replayed: bool,
 }
 
-/// Counts a waiter as long as it lives.
+/// A guard that counts a waiter in the metrics.
 struct Counted(Metrics);
 
 impl Counted {
@@ -132,7 +132,7 @@ impl Claims<'_> {
         Ok(Answer::new(header, Ok(Hold::new(place, claim, until))))
     }
 
-    /// Proposes the request's transaction in a task of its own. With `tries`, it claims only a name that is free.
+    /// Proposes the request's transaction in its own task. With `tries`, it claims the name only if it is free.
     async fn submit(
         self,
         context: &Context,
@@ -179,7 +179,8 @@ impl Claims<'_> {
         let lease = txns::lease_put(reply).unwrap_or(lease);
         let (of, key) = (&request.of, request.of.claim(lease));
         let leaves = txns::made(reply, &key);
-        // The place comes first, so that it takes the claim back if the caller has lost its right meanwhile.
+        // Create the `Place` first, so that dropping it withdraws the claim if the caller has lost its permission
+        // meanwhile.
         let mut place = Place {
             service: self.service.clone(),
             context: context.clone(),
@@ -202,8 +203,8 @@ impl Claims<'_> {
     }
 
     /// Returns the transaction's answer and a view that can be read at the answer's revision. That is normally the
-    /// transaction's own revision: nobody has confirmed the deletions that this member applied since, and they may be
-    /// as old as the answer.
+    /// transaction's own revision, because deletions that this member applied since are unconfirmed, and may be as
+    /// stale as the answer.
     async fn propose_and_view(
         self,
         context: &Context,
@@ -218,7 +219,7 @@ impl Claims<'_> {
                 return Ok((answer, view));
             }
         }
-        // What was answered once may have ended long ago.
+        // The claim in a replayed or compacted answer may have ended long ago, so read the current state.
         self.core.barrier(context).await.map_err(unknown_since)?;
         let view = self.core.view();
         Ok((Answer { header: self.core.header_at(view.revision()), ..answer }, view))
@@ -234,14 +235,14 @@ impl Claims<'_> {
         });
     }
 
-    /// Runs `work` to its end even if the client goes away.
+    /// Runs `work` to completion even if the client disconnects.
     pub(in crate::service) async fn run_detached<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
         let (give, take) = oneshot::channel();
         self.core.parts().tasks.spawn("queue a claim", async move {
-            // Nobody takes it: it is dropped here, and leaves the queue.
+            // If the receiver is gone, the result is dropped here, which withdraws the claim.
             give.send(work.await).ok();
         });
         take.await.unwrap_or_else(|_| Err(Failure::Fault("a claim's task ended without a word".to_owned())))

@@ -1,4 +1,4 @@
-//! What only elections have: the leader's word, and following who leads.
+//! Operations specific to elections: publishing the leader's value, and observing the leader.
 
 use super::{Claim, ClaimQueue, txns};
 use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection, Revision, Why};
@@ -7,7 +7,7 @@ use crate::watch::{Closed, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// Who leads, and the revision at which that was seen.
+/// An election's leader, and the revision at which it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
     pub claim: Option<Claim>,
@@ -15,15 +15,15 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// Remaining time changes by itself; what counts is who leads and what it says.
+    /// Whether the leader and its value are the same. Ignores the remaining time, which changes constantly.
     fn says_the_same(&self, other: &Self) -> bool {
         let word = |leader: &Self| leader.claim.as_ref().map(|claim| (claim.token, claim.value.clone()));
         word(self) == word(other)
     }
 }
 
-/// Follows an election: first who leads now, then every change that is there when it looks. A leader
-/// that came and went in between may be passed over; the last state never is.
+/// Observes an election: first the current leader, then each change. It may skip a leader that came and went between
+/// two reads, but never the latest state.
 #[derive(Debug)]
 pub struct Observer {
     service: Service,
@@ -55,7 +55,7 @@ impl Claims<'_> {
         };
         let token = match claim.filter(|claim| claim.held) {
             Some(claim) => claim.token,
-            // A repetition is answered what the first request was, whoever leads now.
+            // A retry gets the answer of the first request, whichever claim leads now.
             None if idempotency.is_some() => 0,
             None => return Err(refused()),
         };
@@ -123,8 +123,7 @@ pub(in crate::service) fn check_open(item: &WatchItem) -> Result<(), Failure> {
 }
 
 impl Observer {
-    /// Who leads now, if that was not said yet; otherwise once it has changed. May be dropped and called
-    /// again.
+    /// Returns the current leader on the first call, and after that waits for a change. Cancel safe.
     pub async fn next(&mut self) -> Result<Leader, Failure> {
         loop {
             let view = self.service.core.view();
@@ -139,7 +138,7 @@ impl Observer {
         }
     }
 
-    /// For a bookmark: the newest revision that this member has applied.
+    /// Returns the newest revision that this member has applied, for use in a bookmark.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.service.core.view().revision()

@@ -1,11 +1,10 @@
-//! Claims: locks, semaphores and elections, which are one mechanism. A claim is a key on a lease; the
-//! claims of a name queue by their create revision, which is also the fencing token (`model::claim`).
+//! Claims: the one mechanism behind locks, semaphores and elections. A claim is a key attached to a lease. The claims
+//! on a name queue by their create revision, which is also the fencing token (`model::claim`).
 //!
-//! Invariants: whether a claim holds is read from the queue alone, so clients of etcd's concurrency
-//! package and ours exclude each other; nobody is told that it holds unless it did when its own write was
-//! applied, or that was confirmed later at a linearizable view, lease included; whoever stops waiting leaves the queue; the same
-//! lease asking again gets the same claim. No timer is on the way of a hand-over: a waiter is woken by
-//! the deletion that lets it in.
+//! Invariants: only the queue decides whether a claim is held, so our clients and those of etcd's concurrency package
+//! exclude each other; a client is told that it holds a claim only if it did when its own write was applied, or if a
+//! later linearizable read confirmed both claim and lease; a client that stops waiting leaves the queue; the same lease
+//! asking again gets the same claim. A handover involves no timer: a waiter is woken by the deletion that unblocks it.
 
 mod acquire;
 mod election;
@@ -25,10 +24,10 @@ pub use queue::{ClaimList, ClaimPage};
 use crate::model::{ClaimName, LeaseId, LeaseLabel, Revision};
 use bytes::Bytes;
 
-/// Whose the claim is to be.
+/// The lease to attach a claim to.
 #[derive(Debug, Clone)]
 pub enum Session {
-    /// A lease of its own, which ends with the claim. The label is what people know the claim by.
+    /// A new lease that ends with the claim. The label identifies the claim to people.
     New {
         ttl_ms: u64,
         label: LeaseLabel,
@@ -40,21 +39,21 @@ pub enum Session {
 pub struct ClaimRequest {
     pub of: ClaimName,
     pub session: Session,
-    /// An election's candidate says what it is to be known for; locks and semaphores leave it empty.
+    /// The value that an election's candidate publishes. Empty for locks and semaphores.
     pub value: Bytes,
-    /// How much of a semaphore; 1 for the others.
+    /// The number of permits for a semaphore; 1 for locks and elections.
     pub permits: u64,
-    /// What a semaphore's limit is to be, or must be.
+    /// A semaphore's limit: stored if it has none yet, and otherwise required to match.
     pub limit: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
     pub of: ClaimName,
-    /// Where it is stored; a foreign client's may be named otherwise than ours.
+    /// The claim's key. Other clients may name their keys differently from ours.
     pub key: Bytes,
     pub held: bool,
-    /// How many claims are before it.
+    /// The number of claims ahead of this one.
     pub position: u64,
     pub token: Revision,
     pub lease: LeaseId,
@@ -62,15 +61,15 @@ pub struct Claim {
     pub value: Bytes,
     pub permits: u64,
     pub ttl_ms: u64,
-    /// `None` where only another member knows.
+    /// The lease's remaining time. `None` if only another member knows it.
     pub remaining_ms: Option<u64>,
 }
 
-/// All claims of a name, the holders first.
+/// All claims on a name, holders first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimQueue {
     pub of: ClaimName,
-    /// Of a semaphore; `None` if nobody has set it.
+    /// A semaphore's limit. `None` if it has not been set.
     pub limit: Option<u64>,
     pub claims: Vec<Claim>,
     pub revision: Revision,

@@ -1,8 +1,8 @@
-//! A place in a queue: waiting for one's turn, and leaving when nobody waits any more.
+//! A claim's place in its queue: waiting for its turn, and leaving when the caller stops waiting.
 //!
-//! Invariants: whoever drops a `Place` that it did not `keep` leaves the queue; a wait looks at the state
-//! only after it has registered for the change that it waits for, so that no change falls between; the
-//! lease of a claim that was made for a waiting call is kept alive by the member that serves it.
+//! Invariants: dropping a `Place` without calling `keep` leaves the queue; a wait reads the state only after
+//! registering for the change that it waits for, so no change is missed; a lease that was created for a waiting call is
+//! kept alive by the member that serves the call.
 
 use super::queue::{QueueHead, Standing, gone};
 use super::{Claim, txns};
@@ -14,16 +14,16 @@ use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// Attempts to leave the queue for a client that has gone; after that the lease's TTL does it.
+/// How many times to try withdrawing the claim of a disconnected client. After that, it expires with its lease.
 const WITHDRAWALS: u32 = 5;
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// After an attempt to confirm a claim that found no leader.
+/// The pause before retrying a confirmation that found no leader.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
 const RENEW_AGAIN: Duration = Duration::from_millis(200);
-/// How often a holder or waiter on a stream is told where it stands.
+/// How often a stream reports the status of its claim.
 const TOLD_EVERY: Duration = Duration::from_secs(5);
 
-/// A claim in its queue, on behalf of a call.
+/// A queued claim, managed on behalf of one call.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) service: Service,
@@ -32,11 +32,12 @@ pub(super) struct Place {
     pub(super) key: Bytes,
     pub(super) token: Revision,
     pub(super) lease: LeaseId,
-    /// The TTL of a lease that was made for this claim: to be kept alive.
+    /// The lease's TTL, if the lease was created for this claim and has to be kept alive here.
     pub(super) own_ttl_ms: Option<u64>,
-    /// This call made the claim, so it goes with the call.
+    /// This call created the claim, so the claim is withdrawn when the call ends.
     pub(super) leaves: bool,
-    /// The claim is the caller's own, and the caller has not been told that it holds. It goes if the caller is refused.
+    /// The claim is the caller's own, and has not been reported as held. It is withdrawn if the caller loses its
+    /// permission.
     pub(super) is_waiting: bool,
 }
 
@@ -55,13 +56,13 @@ impl Drop for Place {
 }
 
 impl Place {
-    /// The claim outlives this call.
+    /// Lets the claim outlive this call.
     pub(super) fn keep(&mut self) {
         (self.leaves, self.is_waiting) = (false, false);
     }
 
     /// Reads the claim as of `revision` and adopts its token. If `was_refused`, a try found the name taken, so there
-    /// may be no claim. The token is 0 then.
+    /// may be no claim. In that case the token is 0.
     pub(super) fn find_claim(
         &mut self,
         view: &View,
@@ -89,7 +90,7 @@ impl Place {
         self.context.later(timeout)
     }
 
-    /// Ends when the claim holds, or at least did when this member last looked.
+    /// Waits until the claim is held in this member's local state, which may be stale.
     pub(super) async fn turn(&self) -> Result<(), Failure> {
         let hub = &self.service.core.hub()?;
         let mut own = hub.wait_key(self.key.clone())?;
@@ -117,7 +118,7 @@ impl Place {
         }
     }
 
-    /// Keeps the claim's own lease alive until that is refused. Never ends for another's lease.
+    /// Renews the claim's own lease until a renewal is rejected. Never returns if the caller supplied the lease.
     async fn renewals(&self) -> Failure {
         let Some(ttl_ms) = self.own_ttl_ms else { return std::future::pending().await };
         let (period, again) = (Duration::from_millis(ttl_ms / 3), Duration::from_millis(ttl_ms / 10));
@@ -141,15 +142,15 @@ impl Place {
         }
     }
 
-    /// Waits for the turn until it is confirmed: at a linearizable view the claim holds and its lease
-    /// lives. That view is also what the answer is given from.
+    /// Waits until a linearizable view confirms that the claim is held and its lease is alive. The answer is built from
+    /// that view.
     pub(super) async fn confirmed_turn(&self) -> Result<(Header, Claim), Failure> {
         loop {
             self.turn().await?;
             match self.confirm().await {
                 Ok(Some(confirmed)) => return Ok(confirmed),
                 Ok(None) => {}
-                // Without a leader nothing is lost yet: whoever waits has said how long.
+                // Having no leader loses nothing yet, so retry. The caller has set its own timeout.
                 Err(Failure::Unavailable { .. }) if !self.service.stopping().is_cancelled() => {
                     tokio::time::sleep(CONFIRM_AGAIN).await;
                 }
@@ -162,7 +163,8 @@ impl Place {
         let context = self.context(WITHDRAWAL_TIMEOUT);
         match self.own_ttl_ms {
             _ if mutant::is_active(Mutant::ClaimNotConfirmed) => {}
-            // A renewal is a barrier too, once this member has caught up with it, and gives the holder its whole TTL.
+            // A renewal also acts as a barrier once this member has caught up with it, and gives the holder its full
+            // TTL.
             Some(_) => {
                 let kept = self.service.lease().keep_alive(&context, self.lease).await?;
                 self.service.core.wait_for_revision(kept.header.revision, WITHDRAWAL_TIMEOUT).await?;
@@ -178,12 +180,12 @@ impl Place {
         Ok(claim.held.then_some((header, claim)))
     }
 
-    /// The claim as it stands here now.
+    /// Reads the claim from this member's current state.
     fn look(&self) -> Result<(Header, Claim), Failure> {
         self.look_at(&self.service.core.view())
     }
 
-    /// As it stands here now; it is not said to hold, since nobody has confirmed that.
+    /// Reads the claim from local state and reports it as waiting, since holding it has not been confirmed.
     pub(super) fn waits(&self) -> Result<(Header, Claim), Failure> {
         self.look().map(|(header, claim)| (header, Claim { held: false, ..claim }))
     }
@@ -199,7 +201,7 @@ impl Place {
         Ok((self.service.core.header_at(view.revision()), claim))
     }
 
-    /// Leaves the queue now.
+    /// Leaves the queue now, if this call created the claim.
     pub(super) async fn leave(&self) -> Result<(), Failure> {
         if self.leaves {
             let txn = txns::remove(&[(self.key.clone(), self.token)]);
@@ -213,7 +215,7 @@ impl Place {
         Ok(())
     }
 
-    /// Who holds, and how many others wait.
+    /// Returns the holder and the number of other waiters.
     pub(super) fn others(&self) -> Result<QueueHead, Failure> {
         let view = self.service.core.view();
         let QueueHead { holder, waiting } = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
@@ -222,14 +224,14 @@ impl Place {
     }
 }
 
-/// The claims before a waiter that are in its way, and the wait for one of them to be deleted.
+/// The claims that block a waiter, and the wait for one of them to be deleted.
 struct Before {
     keys: Vec<Bytes>,
     wait: Wait,
 }
 
 enum Wait {
-    /// Whoever is behind many others is not woken for each.
+    /// Waits on a single key, so that a waiter far back is not woken by every release.
     One(KeyWait),
     Some(Box<Watcher>),
 }
@@ -239,7 +241,7 @@ impl Before {
         let wait = match &keys[..] {
             [key] => Wait::One(hub.wait_key(key.clone())?),
             keys => {
-                // More than a watch follows: any deletion in the queue is looked at then.
+                // If one watch cannot follow that many keys, watch every deletion in the queue.
                 let some = !keys.is_empty() && keys.len() <= limits::WATCH_TARGETS_MAX;
                 let targets = if some { keys.iter().cloned().map(KeyRange::key).collect() } else { vec![of.claims()] };
                 let kinds = Kinds { puts: false, deletes: true };
@@ -250,7 +252,7 @@ impl Before {
     }
 }
 
-/// False when the member is shutting down.
+/// Waits for a blocking claim to change. Returns false if the member is shutting down.
 async fn changed(before: &mut Option<Before>) -> bool {
     match before.as_mut().map(|before| &mut before.wait) {
         None => std::future::pending().await,
@@ -264,9 +266,9 @@ impl Claims<'_> {
         self.service.auth().authorize(&context.caller, &txns::remove(&[(key.clone(), 0)]))
     }
 
-    /// Deletes the claim of a client that has gone, if the key still has that token. If the client has lost its right,
-    /// the member deletes a waiting claim itself. A held one stays until its TTL ends, since its holder may still be at
-    /// work.
+    /// Deletes the claim of a disconnected client, if the key still has that token. If the client has lost its
+    /// permission, the member deletes a waiting claim itself. A held one stays until its lease expires, since its
+    /// holder may still be working.
     pub(in crate::service) async fn withdraw(
         self,
         mut context: Context,
@@ -287,29 +289,29 @@ impl Claims<'_> {
     }
 }
 
-/// A claim that lasts as long as somebody reads its steps.
+/// A claim that lasts as long as `next` keeps being called.
 #[derive(Debug)]
 pub struct Hold {
     place: Place,
-    /// When waiting is over, on the monotonic clock.
+    /// The deadline for waiting, on the monotonic clock.
     until: Option<Duration>,
     held: bool,
-    /// As it was made, to be said first.
+    /// The claim as it was created, which is reported first.
     first: Option<Claim>,
     /// The last renewal found no leader: the TTL bounds how long that can go on.
     renew_soon: bool,
 }
 
-/// Where a held claim stands.
+/// A status update from a `Hold`.
 #[derive(Debug, Clone)]
 pub enum HoldStep {
     Stands(Claim),
-    /// The wait is over, and another holds.
+    /// The wait timed out while another claim was held.
     Refused {
         holder: Option<Claim>,
         waiting: u64,
     },
-    /// The claim is lost, or the member is ending.
+    /// The claim is lost, or the member is shutting down.
     Lost(Failure),
 }
 
@@ -319,8 +321,8 @@ impl Hold {
         Self { place, until, held: claim.held, first: Some(claim), renew_soon: false }
     }
 
-    /// The next thing to say: at once where it stands, then each change, and every few seconds the same
-    /// again. Nothing follows `Refused` and `Lost`. While nobody asks, the lease is not kept alive.
+    /// Returns the next status: the first one immediately, then on each change, and again every few seconds. Nothing
+    /// follows `Refused` or `Lost`. The lease is kept alive only during these calls.
     pub async fn next(&mut self) -> HoldStep {
         if let Some(claim) = self.first.take() {
             return HoldStep::Stands(claim);
@@ -329,8 +331,8 @@ impl Hold {
         step.unwrap_or_else(HoldStep::Lost)
     }
 
-    /// How long until the next word, and until the next renewal of the claim's own lease: what a holder
-    /// is told is true when it is told.
+    /// Returns the time until the next status update. The claim's own lease is renewed at the same time, so that the
+    /// status is true when it is sent.
     fn pause(&self) -> Duration {
         if self.renew_soon {
             return RENEW_AGAIN;

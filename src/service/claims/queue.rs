@@ -17,7 +17,7 @@ pub struct ClaimList {
     pub kind: ClaimKind,
     pub name_prefix: String,
     pub limit: u64,
-    /// Where an earlier page ended.
+    /// The position at which the previous page ended.
     pub resume: Option<Bytes>,
 }
 
@@ -35,8 +35,8 @@ pub(super) struct QueueHead {
 /// Where a claim stands in its queue.
 pub(super) enum Standing {
     Holds,
-    /// Not before one of the claims at these keys is gone. Of a semaphore they are the nearest ones before it
-    /// that leave too few permits: whoever gives up a permit wakes only the one who can have it.
+    /// The claim is blocked until one of the claims at these keys is deleted. For a semaphore they are the nearest
+    /// earlier claims that leave too few permits, so a release wakes only the waiters that it was blocking.
     Behind(Vec<Bytes>),
     Gone,
 }
@@ -105,7 +105,7 @@ impl Claims<'_> {
         Ok(found.map(|(kv, (position, holding))| self.make_claim(view, of, &kv, position, holding)))
     }
 
-    /// The first holder, and how many claims are waiting.
+    /// Returns the first holder and the number of waiting claims.
     pub(super) fn read_head(self, view: &View, caller: &Caller, of: &ClaimName) -> Result<QueueHead, Failure> {
         let limit = read_limit(view, caller, of, 0)?;
         self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
@@ -117,7 +117,7 @@ impl Claims<'_> {
         })?
     }
 
-    /// Where the claim with this key and token stands.
+    /// Returns the standing of the claim with this key and token.
     pub(super) fn read_standing(
         self,
         view: &View,
@@ -171,7 +171,7 @@ impl Claims<'_> {
     }
 }
 
-/// A semaphore's limit, if it is set.
+/// Returns a semaphore's limit, if it is set.
 pub(super) fn read_limit(
     view: &View,
     caller: &Caller,
@@ -189,8 +189,8 @@ fn count_holders(of: &ClaimName, limit: Option<u64>, sorted: &VecDeque<Queued>) 
     holders_by_permits(of, limit.unwrap_or(0), sorted.iter().map(|entry| entry.permits))
 }
 
-/// The nearest claims before the one at `at` with which it cannot hold, as long as all of them are there. None if
-/// it asks for more than the limit: refused before it is queued, but a foreign client may do it.
+/// Returns the keys of the nearest earlier claims that together block the claim at `at`. Empty if it asks for more than
+/// the limit: we refuse that before queueing, but another client may not.
 fn in_the_way(limit: u64, sorted: &VecDeque<Queued>, at: usize) -> Vec<Bytes> {
     let mut used = sorted.get(at).map_or(1, |own| own.permits);
     let mut keys = Vec::new();
@@ -204,7 +204,7 @@ fn in_the_way(limit: u64, sorted: &VecDeque<Queued>, at: usize) -> Vec<Bytes> {
     keys
 }
 
-/// Why a claim is not there any more.
+/// Returns the error for a claim that no longer exists: either its lease or only the claim is gone.
 pub(super) fn gone(view: &View, of: &ClaimName, lease: LeaseId) -> Failure {
     match view.lease(lease) {
         None => Rejection::LeaseNotFound(lease).into(),
@@ -232,8 +232,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever else is given up, nobody holds while all that it waits for is there; and somebody waits
-        /// for something whenever it does not hold.
+        /// A waiter cannot become a holder while all its blocking claims exist, whatever else is released. Every waiter
+        /// has at least one blocking claim.
         #[test]
         fn no_release_that_lets_in_is_missed(
             wants in proptest::collection::vec(1..4_u64, 1..12), limit in 3..6_u64, gone in proptest::collection::vec(any::<bool>(), 12),

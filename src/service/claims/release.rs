@@ -1,4 +1,4 @@
-//! Giving claims up, taking them away, and looking at one.
+//! Reads, releases and force-releases claims.
 
 use super::place::Place;
 use super::{Claim, txns};
@@ -6,11 +6,11 @@ use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejectio
 use crate::service::{Answer, Claims, Context, ReadOptions};
 use std::time::Duration;
 
-/// How often taking a claim away is tried while its holders change.
+/// How many times a forced release is attempted while the holders keep changing.
 const BREAKS: u32 = 5;
 
 impl Claims<'_> {
-    /// Returns a lease's claim. A waiting claim is returned once it holds, or after `wait`.
+    /// Returns a lease's claim. A waiting claim is returned once it is held, or after `wait`.
     pub async fn get(
         self,
         context: &Context,
@@ -59,8 +59,8 @@ impl Claims<'_> {
         lease: LeaseId,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<()>, Failure> {
-        // What this member knows already is tried first: the transaction sees whether it is still so, and whoever
-        // waits for the claim need not wait for a barrier. A repetition's outcome is kept, so it has one try.
+        // Try with local state first. The transaction checks that it is still current, and the next waiter is spared a
+        // barrier. An idempotent request's outcome is stored, so it gets only one try.
         let mut confirmed = idempotency.is_some();
         if confirmed {
             self.core.barrier(context).await?;
@@ -78,7 +78,7 @@ impl Claims<'_> {
                     self.core.barrier(context).await?;
                     continue;
                 }
-                // A repetition finds nothing and is answered what the first was.
+                // A retry finds no claim, and gets the answer of the first request.
                 (None, Some(_)) => 0,
                 (None, None) => return Err(not_found(of, lease)),
             };
@@ -93,7 +93,7 @@ impl Claims<'_> {
             confirmed = true;
             self.core.barrier(context).await?;
         };
-        // It ended with its last key; only if more was attached to it, it is still there.
+        // The lease ended with its last key, unless other keys were attached to it.
         if ends && self.core.view().lease(lease).is_some() {
             match self.service.lease().revoke(context, lease, None).await {
                 Ok(_) | Err(Failure::Rejected(_)) => {}

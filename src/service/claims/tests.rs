@@ -1,4 +1,4 @@
-//! Claims on three members, one of which knows less than the others.
+//! Tests of claims on three members, one of which lags behind.
 
 use super::{Acquired, ClaimRequest, Session};
 use crate::env::TaskSet;
@@ -28,7 +28,7 @@ async fn take(service: &Service, of: &ClaimName, lease: LeaseId) {
     assert!(matches!(taken.body, Acquired::Held(_)), "{taken:?}");
 }
 
-/// Three members, all leases, and a lock that `HOLDER` holds.
+/// Starts three members, grants all leases, and lets `HOLDER` take a lock.
 async fn held_lock() -> (Members, ClaimName) {
     let members = Members::start().await;
     let of = ClaimName::new(ClaimKind::Lock, "l");
@@ -39,13 +39,13 @@ async fn held_lock() -> (Members, ClaimName) {
     (members, of)
 }
 
-/// Whose claims a member knows of, in their order.
+/// Returns the leases of the claims that a member knows, in queue order.
 fn claims(service: &Service, of: &ClaimName) -> Vec<LeaseId> {
     let queue = service.claim().read_queue(&service.core.view(), &Caller::System, of).unwrap();
     queue.claims.iter().map(|claim| claim.lease).collect()
 }
 
-/// Through which door the waiter of a test came.
+/// The API that a test's waiter uses.
 #[derive(Debug, Clone, Copy)]
 enum Door {
     Claims,
@@ -86,21 +86,21 @@ async fn nor_is_one_that_came_by_etcds_lock_service() {
     Box::pin(left_behind(Door::Queues)).await;
 }
 
-/// etcd's Jepsen report on locks: whoever has waited long looks at an old state, in which it is first in the queue
-/// and its lease lives. It must not be told that it holds while another does.
+/// The scenario from etcd's Jepsen report on locks: a long-time waiter reads stale state, in which it is first in the
+/// queue and its lease is alive. It must not be told that it holds the lock while another client does.
 async fn left_behind(door: Door) {
     let (members, of) = held_lock().await;
     let (first, third) = (&members.services[&1], members.services[&3].clone());
     let mut waiter = wait_at(third, door, &of);
-    // Its member takes in that the lock is free, and does not tell it yet.
+    // The waiter's member applies the release, but does not wake the waiter yet.
     let claims = |id: u64| claims(&members.services[&id], &of);
     eventually("the waiter is queued", || claims(3) == [HOLDER, WAITER]).await;
-    // Registered as well: for its own claim and for the one before it.
+    // The waiter has registered two waits: for its own claim and for the one ahead of it.
     eventually("the waiter waits", || members.watchers(3) == 2).await;
     first.claim().release(&context(LONG), &of, HOLDER, None).await.unwrap();
     eventually("its member knows", || claims(3) == [WAITER]).await;
     members.cluster.net.cut.lock().insert(3);
-    // The others go on: the waiter's lease ends, and another takes the lock.
+    // The other members continue: the waiter's lease is revoked, and another client takes the lock.
     first.lease().revoke(&context(LONG), WAITER, None).await.unwrap();
     take(first, &of, NEXT).await;
     assert_eq!(claims(3), [WAITER], "its member knew of it: nothing was tried");
@@ -127,8 +127,9 @@ async fn nor_is_one_that_was_queued_by_etcds_lock_service() {
     Box::pin(learned_late(Door::Queues)).await;
 }
 
-/// A claim is queued behind another, and its member hears of that together with the other's end, long after both:
-/// then its lease has ended, and somebody else holds. On one thread, so that nobody looks in between.
+/// A claim is queued behind another. Its member applies that together with the other's release, long after both: by
+/// then its lease has ended and another client holds the lock. The test uses one thread, so that nothing reads in
+/// between.
 async fn learned_late(door: Door) {
     let (members, of) = held_lock().await;
     let (first, third) = (&members.services[&1], members.services[&3].clone());

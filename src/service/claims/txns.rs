@@ -1,4 +1,4 @@
-//! The transactions that claims are made of: pure, one per question.
+//! Pure functions that build the transaction for each claim operation, and read its reply.
 
 use super::{ClaimRequest, Session};
 use crate::model::{
@@ -15,8 +15,8 @@ pub(in crate::service) fn put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> 
     Op::Put(PutOp { key: key.clone(), value, content_type: None, lease, prev_kv: false, ignore_value: false })
 }
 
-/// What a claim's key holds: nothing for a lock, as with etcd's mutex; the permits of a semaphore; the
-/// candidate's own value.
+/// Returns the value of a claim's key: empty for a lock, as with etcd's mutex; the permits for a semaphore; the
+/// candidate's value for an election.
 fn value(request: &ClaimRequest) -> Bytes {
     match request.of.kind {
         ClaimKind::Lock => Bytes::new(),
@@ -34,8 +34,7 @@ fn put_claim(request: &ClaimRequest, lease: LeaseId) -> Vec<Op> {
     ops
 }
 
-/// Queues the claim if the lease has none. A candidate that is known already says its value anew, as
-/// with etcd's `Campaign`.
+/// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
 pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
     let key = request.of.claim(lease);
     let mut txn = Txn {
@@ -54,7 +53,7 @@ pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
     if request.of.kind == ClaimKind::Semaphore { limited(request, txn) } else { txn }
 }
 
-/// `queue` if the limit is as asked; the first caller sets it.
+/// Wraps `queue` so that it runs only if the semaphore's limit matches the request. The first caller sets the limit.
 fn limited(request: &ClaimRequest, queue: Txn) -> Txn {
     let base = request.of.base();
     let Some(limit) = request.limit else {
@@ -74,13 +73,13 @@ fn limited(request: &ClaimRequest, queue: Txn) -> Txn {
     }
 }
 
-/// Claims what nobody claims; otherwise changes nothing.
+/// Creates the claim if the name has no claims, and otherwise changes nothing.
 pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
     let nobody = Compare { range: request.of.claims(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
     Txn { compares: vec![nobody], success: put_claim(request, lease), failure: Vec::new() }
 }
 
-/// Deletes the claims if they are still those.
+/// Deletes the claims if they all still have these tokens.
 pub(in crate::service) fn remove(keys: &[(Bytes, Revision)]) -> Txn {
     let compares =
         keys.iter().map(|(key, token)| compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
@@ -88,21 +87,21 @@ pub(in crate::service) fn remove(keys: &[(Bytes, Revision)]) -> Txn {
     Txn { compares: compares.collect(), success: deletes.collect(), failure: Vec::new() }
 }
 
-/// Forgets a semaphore's limit if nobody claims it.
+/// Deletes a semaphore's limit if it has no claims.
 pub(super) fn forget_limit(of: &ClaimName) -> Txn {
     let nobody = Compare { range: of.claims(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
     let delete = Op::Delete { range: KeyRange::key(of.base()), prev_kv: false };
     Txn { compares: vec![nobody], success: vec![delete], failure: Vec::new() }
 }
 
-/// The leader says something else.
+/// Updates the leader's value, if it still leads.
 pub(super) fn proclaim(of: &ClaimName, lease: LeaseId, token: Revision, value: Bytes) -> Txn {
     let fence = Fence { of: of.clone(), token };
     let put = put(&of.claim(lease), value, LeaseChoice::Keep);
     Txn { compares: vec![Compare::holder(fence)], success: vec![put], failure: Vec::new() }
 }
 
-/// Whether this transaction made the claim: a lease that asks again must not lose it by giving up.
+/// Whether this transaction created the claim. A lease that asks again must not lose its existing claim by giving up.
 pub(super) fn made(reply: &TxnReply, key: &Bytes) -> bool {
     reply.results.iter().any(|result| match result {
         OpReply::Put { key: put, created, .. } => *created && put == key,
@@ -111,7 +110,7 @@ pub(super) fn made(reply: &TxnReply, key: &Bytes) -> bool {
     })
 }
 
-/// The lease of the claim that a transaction put; after a replay that of the first request.
+/// Returns the lease of the claim that a transaction wrote. After a replay, that is the first request's lease.
 pub(super) fn lease_put(reply: &TxnReply) -> Option<LeaseId> {
     reply.results.iter().find_map(|result| match result {
         OpReply::Session { lease } => Some(*lease),
@@ -121,7 +120,8 @@ pub(super) fn lease_put(reply: &TxnReply) -> Option<LeaseId> {
     })
 }
 
-/// A semaphore refused by its limit: `Some(None)` if it has none and none was given.
+/// Returns the stored limit if a semaphore request was refused because of it. `Some(None)` means that no limit is
+/// stored and none was given.
 pub(super) fn other_limit(reply: &TxnReply) -> Option<Option<u64>> {
     if reply.succeeded {
         return None;

@@ -1,23 +1,22 @@
-//! When leases end: deadlines by the leader's monotonic clock. Pure: time is handed in.
+//! Lease deadlines on the leader's monotonic clock. The code is pure: the time is passed in.
 //!
-//! Invariants: nothing is due before its whole TTL has passed since it was started or renewed, both
-//! ends rounded against that; every lease that is not being ended has an item in the queue at or
-//! before its deadline, so none is forgotten; a renewal moves only the deadline, and the queue follows
-//! when its item comes up. Kept small, for a million leases: 16 bytes each in the table and in the
-//! queue, plus the table's and the queue's slack.
+//! Invariants: no lease is due before its whole TTL has passed since it was started or renewed, and rounding at both
+//! ends favours the lease; every lease that is not being expired has a queue item at or before its deadline, so none is
+//! forgotten; a renewal moves only the deadline, and the item is requeued when it comes up. Memory is kept small for a
+//! million leases: 16 bytes each in the table and in the queue, plus their spare capacity.
 
 use crate::model::LeaseId;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
-/// A deadline in ms, above two flags.
+/// A deadline in ms, packed with two flags in the low bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry(u64);
 
-/// Its end has been proposed, or is about to be.
+/// The lease's expiry has been proposed, or is about to be.
 const ENDING: u64 = 1;
-/// The log may hold a checkpoint of it, so that a renewal must be logged.
+/// The log may hold a checkpoint of the lease, so a renewal must be logged.
 const CHECKPOINTED: u64 = 2;
 const FLAG_BITS: u32 = 2;
 
@@ -46,14 +45,14 @@ impl Entry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Renewal {
     Renewed,
-    /// Its end is under way: ask again when that is settled.
+    /// The lease is being expired. Retry when that is settled.
     Ending,
-    /// Must go through the log, which will start it again.
+    /// The renewal must go through the log, which restarts the lease.
     MustLog,
     Unknown,
 }
 
-/// A lease that has run out.
+/// A lease whose deadline has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Due {
     pub(crate) id: LeaseId,
@@ -66,24 +65,24 @@ pub(crate) struct Core {
     queue: BinaryHeap<Reverse<(u64, LeaseId)>>,
 }
 
-/// What an item of the queue says of its lease.
+/// Whether a queue item still applies to its lease.
 enum Item {
-    /// The deadline that the lease has by now.
+    /// The lease's current deadline.
     Current(u64),
     Stale,
 }
 
-/// Items of the queue that may be out of date beside those in use, before it is made anew.
+/// How many stale items the queue may hold, beyond twice the number of leases, before it is rebuilt.
 const STALE_ITEMS_MIN: usize = 1024;
-/// The queue grows by this share of itself, where doubling would cost memory.
+/// The queue grows by its length divided by this, because doubling would waste memory.
 const GROWTH_DIVISOR: usize = 8;
 
-/// A moment as late as it can have been.
+/// Rounds a time up to whole milliseconds.
 pub(crate) fn ceil_ms(at: Duration) -> u64 {
     u64::try_from(at.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-/// A moment as early as it can have been.
+/// Rounds a time down to whole milliseconds.
 pub(crate) fn floor_ms(at: Duration) -> u64 {
     u64::try_from(at.as_millis()).unwrap_or(u64::MAX)
 }
@@ -97,14 +96,15 @@ impl Core {
         self.entries.len()
     }
 
-    /// The lease has `left_ms` from `now` on. `checkpointed`: the log holds less than its TTL.
+    /// Starts or restarts a lease with `left_ms` from `now`. `checkpointed` means that the log records less than its
+    /// full TTL.
     pub(crate) fn start(&mut self, id: LeaseId, left_ms: u64, checkpointed: bool, now: Duration) {
         let mut entry = Entry::at(ceil_ms(now).saturating_add(left_ms));
         if checkpointed {
             entry.set(CHECKPOINTED);
         }
         let old = self.entries.insert(id, entry);
-        // An item that comes up too early is put back; one that is too late would be late.
+        // An item that comes up too early is simply requeued, but one that is too late would delay the expiry.
         if old.is_none_or(|old| old.has(ENDING) || old.deadline_ms() > entry.deadline_ms()) {
             self.push(entry.deadline_ms(), id);
         }
@@ -124,20 +124,20 @@ impl Core {
             return Renewal::MustLog;
         }
         let renewed = Entry::at(ceil_ms(now).saturating_add(ttl_ms));
-        // A TTL that was shortened meanwhile must not take back what an earlier answer promised.
+        // A TTL that was shortened meanwhile must not cut short what an earlier renewal promised.
         if renewed.deadline_ms() > entry.deadline_ms() {
             *entry = renewed;
         }
         Renewal::Renewed
     }
 
-    /// What is left of a lease; 0 for one that is being ended.
+    /// Returns a lease's remaining time, which is 0 while it is being expired.
     pub(crate) fn left_ms(&self, id: LeaseId, now: Duration) -> Option<u64> {
         self.entries.get(&id).map(|entry| entry.deadline_ms().saturating_sub(floor_ms(now)))
     }
 
-    /// What is left of a lease, to be put in the log if that says over `worth_ms` more: from here on its
-    /// renewals must be logged. `logged_ms` is what the log says.
+    /// Returns the remaining time to checkpoint, if the time in the log (`logged_ms`) exceeds it by more than
+    /// `worth_ms`. From then on, the lease's renewals must be logged.
     pub(crate) fn checkpoint(&mut self, id: LeaseId, logged_ms: u64, worth_ms: u64, now: Duration) -> Option<u64> {
         let entry = self.entries.get_mut(&id).filter(|entry| !entry.has(ENDING))?;
         let left_ms = entry.deadline_ms().saturating_sub(floor_ms(now));
@@ -148,7 +148,7 @@ impl Core {
         Some(left_ms)
     }
 
-    /// No lease runs out before this, and one does if it has passed.
+    /// Returns a lower bound for the next deadline. If that time has passed, a lease really is due.
     pub(crate) fn next_ms(&mut self, now: Duration) -> Option<u64> {
         let now_ms = floor_ms(now);
         loop {
@@ -167,8 +167,7 @@ impl Core {
         }
     }
 
-    /// Up to `limit` leases that have run out, about the longest overdue first. Until `settle` they are
-    /// being ended.
+    /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until `settle`.
     pub(crate) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<Due> {
         let now_ms = floor_ms(now);
         let mut due = Vec::new();
@@ -190,7 +189,7 @@ impl Core {
         }
     }
 
-    /// What `take_due` gave is no longer being ended. What was not ended is due again.
+    /// Finishes the expiry attempt for leases from `take_due`. Any that were not expired become due again.
     pub(crate) fn settle(&mut self, due: &[Due]) {
         for Due { id, .. } in due {
             let Some(entry) = self.entries.get_mut(id).filter(|entry| entry.has(ENDING)) else { continue };
@@ -208,8 +207,7 @@ impl Core {
         self.tidy();
     }
 
-    /// Makes the queue anew when most of it is out of date: leases may be granted and revoked long
-    /// before their items come up.
+    /// Rebuilds the queue when most of it is stale. Leases may be granted and revoked long before their items come up.
     fn tidy(&mut self) {
         if self.queue.len() <= 2 * self.entries.len() + STALE_ITEMS_MIN {
             return;

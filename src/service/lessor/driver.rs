@@ -1,11 +1,9 @@
-//! The one task of the lessor: wakes at the earliest deadline, ends what has run out, and checkpoints
-//! long leases.
+//! The lessor's only task. It wakes at the earliest deadline, expires due leases, and checkpoints long ones.
 //!
-//! Invariants: leadership is confirmed by a round that began after the deadlines passed, before an end is
-//! proposed, so a member that stood still verifies itself anew first; what is proposed carries the term,
-//! and each lease's generation from a view whose changes have all been noted, so apply passes over
-//! what was started again; one proposal at a time, of bounded size, so a storm of expiries holds up
-//! nobody.
+//! Invariants: before an expiry is proposed, leadership is confirmed by a round that began after the deadlines passed,
+//! so a member that was stalled rechecks first; a proposal carries the term, and each lease's generation from a view
+//! whose changes the lessor has all seen, so apply skips leases that were restarted; proposals go one at a time per
+//! namespace and have a bounded size, so a storm of expiries blocks nothing else.
 
 use super::core::{Core, Due};
 use super::{CHUNK, Cores, Lessor, Told, count};
@@ -23,18 +21,18 @@ use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// TTLs above this are checkpointed: so much more than was left may a lease live on after a leader
-/// change, with the time between two sweeps and what is worth a checkpoint within it.
+/// Leases with a longer TTL are checkpointed. After a leader change, a lease may outlive its deadline by up to this
+/// much, which covers `SWEEP` plus `WORTH_MS`.
 const CHECKPOINT_TTL_MS: u64 = 60_000;
 const SWEEP: Duration = Duration::from_secs(20);
 const WORTH_MS: u64 = 30_000;
-/// How long a proposal or a round may take before it is tried again.
+/// How long a proposal or a leadership check may take before it is retried.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Namespaces whose leases are looked after at the same time.
+/// The number of namespaces that are processed concurrently.
 const NAMESPACES_TOGETHER: usize = 64;
-/// Without leases to wait for.
+/// How long to sleep when there are no leases.
 const IDLE: Duration = Duration::from_secs(3600);
 
 /// Runs until stopped.
@@ -66,7 +64,7 @@ struct Driver {
 }
 
 impl Driver {
-    /// Never ends by itself.
+    /// Tracks and expires leases for one term. Never returns.
     async fn lead(&self, term: u64) {
         loop {
             self.lessor.begin_gathering();
@@ -122,7 +120,8 @@ impl Driver {
         }
     }
 
-    /// A view of which the lessor has noted everything; `None` if the namespace has ended.
+    /// Confirms leadership, and returns a view whose changes the lessor has all seen. `None` if the namespace was
+    /// deleted.
     async fn noted_view(&self, namespace: NamespaceId) -> Result<Option<View>, Failure> {
         if !mutant::is_active(Mutant::FormerLeaderExpires) {
             self.consensus.reads().confirm_leadership(PATIENCE).await?;
@@ -153,14 +152,15 @@ impl Driver {
     async fn end_due_in(&self, term: u64, namespace: NamespaceId) -> Result<(), Failure> {
         let Some(view) = self.noted_view(namespace).await? else { return Ok(()) };
         let mut due = self.lessor.take_due(term, namespace, limits::LEASE_BATCH_MAX);
-        // Those beyond the bound come up again at once.
+        // Leases beyond the key limit become due again immediately.
         let later = due.split_off(within_keys(&view, &due));
         self.lessor.settle(namespace, &later);
         if due.is_empty() { Ok(()) } else { self.end(term, namespace, &view, &due).await }
     }
 
-    /// A proposal that may be in the log stays one until another that comes after it is answered: until
-    /// then these leases must not be renewed, also if this task ends here because leadership did.
+    /// Proposes the expiry of these leases. A proposal that may be in the log can still take effect until a later one
+    /// is answered. Until then the leases must not be renewed, even if this task is cancelled because leadership was
+    /// lost.
     async fn end(&self, term: u64, namespace: NamespaceId, view: &View, due: &[Due]) -> Result<(), Failure> {
         let leases: Vec<LeaseStart> = due.iter().filter_map(|due| start_of(view, due.id)).collect();
         let command = Command::LeaseExpire { term, leases };
@@ -200,7 +200,7 @@ impl Driver {
         }
     }
 
-    /// Which leases have ended since `before`, and what went with them.
+    /// Writes audit lines for the leases that have ended since `before`, with their keys.
     fn tell(&self, namespace: NamespaceId, before: &View, due: &[Due]) {
         let Some(reader) = self.consensus.readers().of(namespace) else { return };
         let now = reader.view();
@@ -211,9 +211,9 @@ impl Driver {
         }
     }
 
-    /// Checkpoints what is left of long leases, where the log says far more.
+    /// Checkpoints the remaining time of long leases for which the log records far more.
     async fn sweep(&self, term: u64) -> Result<(), Failure> {
-        // At the same time, so that they share the rounds by which each asks whether this member still leads.
+        // Run them concurrently, so that they share the rounds that confirm leadership.
         for together in self.lessor.namespaces().chunks(NAMESPACES_TOGETHER) {
             let swept = join_all(together.iter().map(|namespace| self.sweep_in(term, *namespace))).await;
             swept.into_iter().collect::<Result<(), Failure>>()?;
@@ -245,7 +245,7 @@ impl Driver {
         }
     }
 
-    /// A refusal for the term means that another leads: leadership's watch will tell.
+    /// Proposes a command. `StaleTerm` means that another member leads, which the watch on the term will report.
     async fn propose(&self, namespace: NamespaceId, command: Command) -> Result<Outcome, Failure> {
         let command = command.within(namespace);
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
@@ -261,7 +261,7 @@ fn start_of(view: &View, id: LeaseId) -> Option<LeaseStart> {
     view.lease(id).map(|lease| LeaseStart { id, generation: lease.generation })
 }
 
-/// How many of these, from the first on, have a bounded number of keys together; at least one.
+/// Returns how many of the first leases fit the limit on keys per batch, and at least one.
 fn within_keys(view: &View, due: &[Due]) -> usize {
     let mut left = limits::LEASE_BATCH_KEYS_MAX;
     for (count, due) in due.iter().enumerate() {

@@ -1,11 +1,10 @@
-//! The lessor: counts the time of leases while this member leads, and ends those that run out.
+//! The lessor tracks lease deadlines while this member leads, and expires leases that run out.
 //!
-//! The machine knows which leases there are; the time they have left is known only here, by the
-//! leader's monotonic clock. Invariants: a new leader gives every lease its whole TTL (or what a
-//! checkpoint says is left of it), never what a former leader counted; what the log does to leases
-//! arrives in its order, through `note`, before anyone is answered; a renewal is kept only here, so
-//! whoever renews has confirmed leadership first (`Leases::keep_alive`). On a follower it sleeps
-//! and holds nothing.
+//! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
+//! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
+//! former leader counted; lease changes arrive through `note` in log order, before any client is answered; a renewal is
+//! stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the lessor
+//! sleeps and holds nothing.
 
 mod core;
 mod driver;
@@ -28,14 +27,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// Leases read from a view at once, so that nothing is held up for long.
+/// The number of leases read from a view at once, so that nothing is blocked for long.
 const CHUNK: usize = 1024;
 
 #[derive(Default)]
 enum State {
     #[default]
     Asleep,
-    /// A term has begun: leases are being gathered from a view, and what is applied meanwhile is kept.
+    /// A term has begun. Leases are being loaded from a view, and changes applied meanwhile go into the journal.
     Gathering {
         journal: Vec<(NamespaceId, LeaseChange)>,
         overflowed: bool,
@@ -46,14 +45,14 @@ enum State {
     },
 }
 
-/// Of every namespace that has leases.
+/// The deadlines of every namespace that has leases.
 type Cores = BTreeMap<NamespaceId, Core>;
 
-/// What the lessor can say of a lease.
+/// The lessor's answer to a query about a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Told<T> {
     Known(T),
-    /// A term has just begun: ask again after `changed`.
+    /// A term has just begun. Retry when `settled` changes.
     NotYet,
     /// This member does not lead.
     Asleep,
@@ -61,12 +60,12 @@ pub(super) enum Told<T> {
 
 pub struct Lessor {
     state: Mutex<State>,
-    /// The earliest deadline may have moved forward.
+    /// Wakes the driver when there may be an earlier deadline.
     wake: Notify,
-    /// The earliest deadline that the driver knows. It looks at every namespace when it wakes, so it is not woken for
-    /// a later one. Only used while `state` is locked.
+    /// The earliest deadline that the driver knows. It checks every namespace when it wakes, so it is not woken for a
+    /// later one. Only used while `state` is locked.
     wakes_at_ms: AtomicU64,
-    /// Counts what those who wait for a lease's fate want to look at.
+    /// A counter that wakes renewals waiting for an expiry or a change of leadership to settle.
     settled: watch::Sender<u64>,
     clock: Arc<dyn Clock>,
 }
@@ -93,7 +92,7 @@ impl Lessor {
         }
     }
 
-    /// Told by apply, in the log's order, before the proposers are answered.
+    /// Records lease changes. Apply calls this in log order, before the proposers are answered.
     pub fn note(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
@@ -119,7 +118,7 @@ impl Lessor {
         }
     }
 
-    /// Told when namespaces have ended: their leases are gone with them.
+    /// Drops the leases of namespaces that no longer exist.
     pub fn follow(&self, readers: &Readers) {
         if let State::Leading { cores, .. } = &mut *self.state.lock() {
             cores.retain(|namespace, _| readers.of(*namespace).is_some());
@@ -142,28 +141,29 @@ impl Lessor {
         self.with_core(namespace, |core, now| core.renew(id, ttl_ms, now))
     }
 
-    /// `Known(None)`: there is no such lease.
+    /// Returns a lease's remaining time. `Known(None)` means that there is no such lease.
     pub(super) fn left_ms(&self, namespace: NamespaceId, id: LeaseId) -> Told<Option<u64>> {
         self.with_core(namespace, |core, now| core.left_ms(id, now))
     }
 
-    /// Tells when a lease's end was settled, or leases were gathered.
+    /// Returns a receiver that is notified when an expiry attempt has finished, or the lessor has started or stopped
+    /// leading.
     pub(super) fn settled(&self) -> watch::Receiver<u64> {
         self.settled.subscribe()
     }
 
-    /// Begins to keep what is applied. Views taken from now on, and what is kept, leave nothing out.
+    /// Starts journaling applied changes. Any view taken from now on, together with the journal, is complete.
     fn begin_gathering(&self) {
         *self.state.lock() = State::Gathering { journal: Vec::new(), overflowed: false };
     }
 
-    /// Every lease of the view, with all its time, or what a checkpoint left it.
+    /// Loads every lease in the view, with its full TTL or the remainder in its checkpoint.
     fn gather(&self, view: &View) -> Core {
         let leases = usize::try_from(view.stats().leases).unwrap_or(0);
         let mut core = Core::with_capacity(leases);
         let mut from = 0;
         loop {
-            // Later is safe; each chunk takes its own time.
+            // Read the clock again for each chunk, since loading takes time. A later start is safe.
             let now = self.clock.monotonic();
             let chunk = view.leases(from, CHUNK);
             for lease in &chunk {
@@ -178,7 +178,8 @@ impl Lessor {
         }
     }
 
-    /// False if too much was applied meanwhile: gather again.
+    /// Replays the journal and starts leading. Returns false if the journal overflowed, and the leases must be loaded
+    /// again.
     fn finish_gathering(&self, term: u64, mut cores: Cores) -> bool {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
@@ -224,7 +225,7 @@ impl Lessor {
         }
     }
 
-    /// Some of the namespaces of which leases have run out.
+    /// Returns up to `limit` namespaces that have due leases.
     fn due(&self, limit: usize) -> Vec<NamespaceId> {
         let now = self.clock.monotonic();
         let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! What is going on now: what requests are about, which watches do not keep up, and below which prefixes the bytes are.
+//! Live activity: what requests touch, which watches are falling behind, and which prefixes hold the most bytes.
 
 mod prefixes;
 
@@ -15,27 +15,27 @@ use prefixes::Summing;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Watches that are told of: the slowest.
+/// The number of slowest watches to report.
 const WATCHES: usize = 32;
-/// Keys that are looked at in one state of the store: while it is held, nothing that it has can be let go.
+/// The number of keys scanned per view. A view keeps its state in memory while it is held.
 const PAGE: u64 = 2_048;
-/// The prefixes are summed up again after so many times as long as that took, and this long at least.
+/// The pause between two prefix scans is this multiple of the last scan's duration, and at least `PAUSE_MIN`.
 const PAUSE_PARTS: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 
-/// What there was to see in a while.
+/// The activity observed during one period.
 #[derive(Debug)]
 pub struct Top {
     pub took: Duration,
     pub seen: Seen,
-    /// Those whose readers have not taken for all that time what there was for them, the slowest first. With the
-    /// namespace, if it is not the default one.
+    /// Watches whose readers left pending events unread for the whole period, slowest first. Each comes with its
+    /// namespace, unless that is the default one.
     pub watches: Vec<(Option<Arc<str>>, Slow)>,
-    /// `None`: they were not asked for, or are still being summed up for the first time.
+    /// The largest prefixes. `None` if they were not requested, or the first scan is still running.
     pub prefixes: Option<Arc<Vec<PrefixSize>>>,
 }
 
-/// The sums of prefixes that were made last.
+/// The most recent prefix sizes.
 #[derive(Debug, Default)]
 pub(super) struct Sums(Mutex<State>);
 
@@ -47,7 +47,7 @@ struct State {
 }
 
 impl Activity<'_> {
-    /// Observes this member's requests for the time `lasts`.
+    /// Observes this member's requests for the duration `lasts`.
     ///
     /// # Errors
     /// `Overloaded` if too many observers are running.
@@ -95,7 +95,7 @@ impl Activity<'_> {
     /// Scans all keys of the namespace, with a new view for each page. `None` if the scan was interrupted.
     fn sum_prefixes(self) -> Option<Vec<PrefixSize>> {
         let mut summing = Summing::default();
-        // What is hidden from a range over all keys lies in the middle of them, and is summed up by itself.
+        // A range over all keys skips the hidden ones, which sort in the middle, so they are scanned separately.
         for range in [KeyRange::all(), KeyRange::prefix(HIDDEN_PREFIX)] {
             let mut resume = None;
             loop {

@@ -1,29 +1,29 @@
-//! How much lies below each prefix, found by going through all keys in their order once.
+//! Computes the size of each prefix in one ordered pass over all keys.
 //!
-//! Invariant: as the keys are in order, what lies below a prefix comes in one piece. So its sums are known when the piece
-//! ends, and only the prefixes of one key are open at a time: the memory that this takes does not depend on the keys.
+//! Invariant: the keys are sorted, so those under a prefix are contiguous. A prefix's sums are known when its run ends,
+//! and only the prefixes of one key are open at a time, so memory use does not depend on the number of keys.
 
 use bytes::Bytes;
 
-/// Prefixes that are kept, by bytes and by keys each.
+/// The number of prefixes kept by bytes, and again by key count.
 const LARGEST: usize = 64;
-/// A key's further slashes make no prefixes of their own.
+/// The maximum depth. Further slashes in a key do not start new prefixes.
 const LEVELS_MAX: usize = 16;
-/// Where one prefix has nearly all of another, it says more than that.
+/// A prefix is left out if a longer one holds this much of it, since the longer one is more informative.
 const NEARLY_ALL_PERCENT: u64 = 90;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PrefixSize {
-    /// It ends with a slash.
+    /// The prefix, which ends with a slash.
     pub prefix: Bytes,
     pub keys: u64,
-    /// Of the keys and their newest values.
+    /// The total size of the keys and their newest values.
     pub bytes: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Summing {
-    /// The key that came last.
+    /// The most recently added key.
     last: Bytes,
     open: Vec<Open>,
     largest: Vec<PrefixSize>,
@@ -34,7 +34,7 @@ pub(super) struct Summing {
 struct Open {
     length: usize,
     sum: Sum,
-    /// Of the prefixes in it that have ended.
+    /// The sum of the largest nested prefix that has been closed, by bytes.
     most_within: Sum,
 }
 
@@ -52,7 +52,7 @@ impl Sum {
 }
 
 impl Summing {
-    /// Keys come in rising order.
+    /// Adds a key. Keys must come in ascending order.
     pub(super) fn add(&mut self, key: &Bytes, bytes: u64) {
         while self.open.last().is_some_and(|open| key.get(..open.length) != self.last.get(..open.length)) {
             self.close();
@@ -90,7 +90,7 @@ impl Summing {
         }
     }
 
-    /// Keeps those that are among the largest by either measure; the most bytes first.
+    /// Keeps the largest prefixes by either measure, sorted by bytes in descending order.
     fn prune(&mut self) {
         self.largest.sort_unstable_by(|a, b| b.keys.cmp(&a.keys).then_with(|| a.prefix.cmp(&b.prefix)));
         let fewest = self.largest.get(LARGEST - 1).map_or(0, |size| size.keys);
@@ -131,11 +131,11 @@ mod tests {
         let sizes = [("a/b/c/1", 50), ("a/b/c/2", 49), ("a/x", 1), ("b", 7), ("c/1", 5), ("c/d/1", 5), ("c/d/2", 1)];
         let keys = sizes.iter().map(|(key, bytes)| ((*key).to_owned(), *bytes)).collect();
         let own = |prefix: &str, keys, bytes| (prefix.to_owned(), keys, bytes);
-        // `a/b/` has nothing beside `a/b/c/`; of the keys below `a/` that has two thirds only.
+        // `a/b/` is left out because it holds only `a/b/c/`. `a/` stays because that is only two thirds of its keys.
         assert_eq!(summed(&keys), [own("a/", 3, 100), own("a/b/c/", 2, 99), own("c/", 3, 11), own("c/d/", 2, 6)]);
     }
 
-    /// Against sums that are made for each prefix by itself.
+    /// Compares with sums that are computed separately for each prefix.
     #[test]
     fn sums_are_exact_and_the_largest_are_there() {
         for seed in 0..crate::test_settings::short_or_long(8, 40) {

@@ -1,4 +1,4 @@
-//! What `jsonwebtoken` signs and verifies with: the library that TLS uses here anyway.
+//! A crypto provider for `jsonwebtoken` based on ring, which TLS already uses.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,13 +22,13 @@ static PROVIDER: CryptoProvider = CryptoProvider {
         true => Ok(Box::new(Verifying { algorithm: *algorithm, key: key.clone() })),
         false => Err(ErrorKind::InvalidKeyFormat.into()),
     },
-    // Only for who makes descriptions of keys.
+    // Needed only to create JWKs, which we never do.
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Before the library is asked to verify or sign.
+/// Installs the provider. Call this before signing or verifying.
 pub(super) fn install() {
-    // Once for a process: whoever comes later finds the same.
+    // It is installed once per process. An error means that an earlier call has done it.
     PROVIDER.install_default().ok();
 }
 
@@ -129,8 +129,8 @@ impl JwtVerifier for Verifying {
     }
 }
 
-/// A key as `openssl ecparam -genkey` writes it (SEC 1), which names its curve in another place, in the form that is
-/// read here (PKCS #8). `None` if it is none.
+/// Converts an EC key from SEC 1, which `openssl ecparam -genkey` writes, to PKCS #8, which is read here. The two name
+/// the curve in different places. Returns `None` if `pem` is not a SEC 1 key.
 pub(super) fn plain_curve_key(algorithm: Algorithm, pem: &[u8]) -> Option<Vec<u8>> {
     const KEY: [u8; 9] = [0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
     const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
@@ -144,14 +144,14 @@ pub(super) fn plain_curve_key(algorithm: Algorithm, pem: &[u8]) -> Option<Vec<u8
     der(0x30, &parts)
 }
 
-/// A value behind its tag and length.
+/// Encodes a DER value: tag, length, content.
 fn der(tag: u8, value: &[u8]) -> Option<Vec<u8>> {
     let length = u8::try_from(value.len()).ok()?;
     let head = if length < 0x80 { vec![tag, length] } else { vec![tag, 0x81, length] };
     Some([&head, value].concat())
 }
 
-/// The public part of a private key; a secret has none, and is verified by itself.
+/// Derives the verification key from a signing key. For HMAC, that is the secret itself.
 pub(super) fn public_of(algorithm: Algorithm, key: &EncodingKey) -> Result<DecodingKey, Error> {
     let unfit = |_| Error::from(ErrorKind::InvalidKeyFormat);
     let (bytes, random) = (key.as_bytes(), SystemRandom::new());

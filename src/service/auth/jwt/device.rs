@@ -1,6 +1,6 @@
-//! The identity provider's device flow (RFC 8628), on behalf of clients that cannot call the provider, such as the console.
+//! Runs the identity provider's device flow (RFC 8628) for clients that cannot call the provider, such as the console.
 //!
-//! Invariant: a member keeps nothing between the steps, so any member can take the next one. It must not know HTTP.
+//! Invariant: a member keeps no state between the steps, so any member can handle the next one. It must not know HTTP.
 
 pub(crate) use super::provider::Relay;
 

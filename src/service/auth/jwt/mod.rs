@@ -1,8 +1,9 @@
-//! Signed tokens (JWT): those of a company's identity provider (`provider`), and those that etcd gives out with
+//! Signed tokens (JWT): those from a company's identity provider (`provider`), and the kind that etcd issues with
 //! `--auth-token=jwt` (`own`).
 //!
-//! Invariants: a token counts only with a signature by a key for just its algorithm, so that no public key is taken for a
-//! secret, and none without one; times are compared with the wall clock here, and must be numbers.
+//! Invariants: a token is valid only if it is signed by a key for exactly its algorithm, so a public key is never used
+//! as an HMAC secret and unsigned tokens are refused; times must be numbers, and are compared with this member's wall
+//! clock.
 
 mod crypto;
 pub(crate) mod device;
@@ -21,34 +22,35 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-/// A provider's clock may be so much ahead of this one.
+/// How far a provider's clock may be ahead of ours.
 const AHEAD_S: u64 = 60;
 
-/// Whom a token is of, and when it ends.
+/// The caller that a token identifies, and the token's expiry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bearer {
     pub caller: Caller,
-    /// By the wall clock.
+    /// The expiry in wall clock time.
     pub ends_ms: Option<u64>,
 }
 
-/// Tokens of this cluster's own are shorter, and have no dots.
+/// Whether a token looks like a JWT. The cluster's opaque tokens are shorter and lack the two dots.
 #[must_use]
 pub fn is_signed(token: &str) -> bool {
     token.starts_with("ey") && token.bytes().filter(|byte| *byte == b'.').count() == 2
 }
 
-/// The number of the namespace whose user one of the cluster's own is for. A later one of its name has another.
+/// The claim that holds the user's namespace in JWTs that this cluster issues. It is the id, because a later namespace
+/// may reuse the name.
 const NAMESPACE: &str = "tenure_namespace";
 
-/// How a token says of which namespace it is.
+/// How a token identifies its namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OfNamespace<'a> {
     Named(&'a str),
     Numbered(NamespaceId),
 }
 
-/// What a signed token says of this, unverified: it is verified there.
+/// Reads the namespace claim without verifying the token. It is then verified in that namespace.
 #[must_use]
 pub fn namespace_of(token: &str) -> Option<NamespaceId> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
@@ -60,11 +62,11 @@ fn unacceptable<T>(why: impl Into<String>) -> Result<T, AuthRefusal> {
     Err(AuthRefusal::Unacceptable(why.into()))
 }
 
-/// When the token ends, if it counts now.
+/// Checks the token's time claims, and returns its expiry if it is valid now.
 fn end_ms(claims: &Map<String, Value>, now_ms: u64) -> Result<u64, AuthRefusal> {
     let seconds = |name: &'static str| match claims.get(name) {
         None => Ok(None),
-        // Some write fractions.
+        // Some providers write fractional seconds.
         Some(Value::Number(number)) => match number.as_u64() {
             Some(seconds) => Ok(Some(seconds)),
             None => number.to_string().split('.').next().and_then(|whole| whole.parse().ok()).map(Some).ok_or(name),

@@ -1,7 +1,7 @@
-//! Tokens as etcd has them with `--auth-token=jwt`: a user's name and the revision of the auth tables, signed by a member.
+//! Tokens like etcd's with `--auth-token=jwt`: a user's name and the auth revision, signed by a member.
 //!
-//! Invariant: one counts for a user as long as neither the user nor the password was changed since, whatever was changed
-//! of others.
+//! Invariant: a token stays valid as long as neither its user nor the password has changed. Changes to other users do
+//! not affect it.
 
 use super::{Bearer, NAMESPACE, crypto, end_ms, unacceptable};
 use crate::model::{AuthRefusal, Caller};
@@ -11,7 +11,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// By the names that etcd has for them.
+/// A signing algorithm, parsed from etcd's name for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SignMethod(Algorithm);
 
@@ -28,7 +28,7 @@ impl FromStr for SignMethod {
 
 pub struct OwnTokens {
     algorithm: Algorithm,
-    /// Without it, tokens are only taken.
+    /// The signing key. Without it, tokens are accepted but not issued.
     signing: Option<EncodingKey>,
     verifying: DecodingKey,
     ttl: Duration,
@@ -41,10 +41,10 @@ impl fmt::Debug for OwnTokens {
 }
 
 impl OwnTokens {
-    /// Of the contents of key files.
+    /// Creates the issuer from the contents of key files.
     ///
     /// # Errors
-    /// Neither is given, one is no key for this algorithm, or they do not fit together.
+    /// Neither key is given, one is not a key for this algorithm, or they do not match.
     pub fn new(
         SignMethod(algorithm): SignMethod,
         public: Option<&[u8]>,
@@ -86,10 +86,10 @@ impl OwnTokens {
         Ok(own)
     }
 
-    /// For who has shown a password that is the user's since this revision.
+    /// Issues a token for a caller whose password was verified at the caller's auth revision.
     ///
     /// # Errors
-    /// There is no private key here.
+    /// This member has no private key.
     pub(in crate::service::auth) fn issue(&self, caller: &Caller, now_ms: u64) -> Result<String, String> {
         let key = self.signing.as_ref().ok_or("this member has no priv-key to sign tokens with")?;
         let exp = now_ms / 1000 + self.ttl.as_secs();
@@ -103,7 +103,7 @@ impl OwnTokens {
         encode(&Header::new(self.algorithm), &claims, key).map_err(|error| error.to_string())
     }
 
-    /// `None` if it is not of this cluster.
+    /// Verifies a token and returns its bearer. Returns `None` if it was not signed with this cluster's key.
     pub(in crate::service::auth) fn bearer(&self, token: &str, now_ms: u64) -> Option<Result<Bearer, AuthRefusal>> {
         let claims = self.claims(token)?;
         let (name, revision) = (claims.get("username").and_then(Value::as_str), claims.get("revision"));

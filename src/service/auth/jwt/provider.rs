@@ -1,7 +1,7 @@
-//! People and programs that a company's identity provider (OpenID Connect) knows.
+//! Verifies tokens from a company's identity provider (OpenID Connect).
 //!
-//! Invariants: its keys are the ones that were looked up last; a provider that does not answer takes nobody's away. A
-//! token by a key that is not known has them looked up, and waits for that.
+//! Invariants: the keys in use are those fetched last; an outage of the provider removes no keys. A token signed by an
+//! unknown key triggers a fetch and waits for it.
 
 use super::{Bearer, Rules, crypto, end_ms, unacceptable};
 use crate::model::reserved::SEPARATOR;
@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// For a look at the provider's keys while a request waits.
+/// How long a request waits for the provider's keys to be fetched.
 const LOOK: Duration = Duration::from_secs(4);
 
 /// Calls the provider.
@@ -28,11 +28,11 @@ pub(crate) trait Relay: std::fmt::Debug + Send + Sync {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     pub issuer: String,
-    /// Whom its tokens must be for, one of these; the first is who `tenure login` asks as.
+    /// The accepted audiences. `tenure login` uses the first as its client id.
     pub client_ids: Vec<String>,
-    /// Who somebody is.
+    /// The claim that holds the user's name.
     pub user_claim: String,
-    /// In front of that, so that nobody is taken for one of the store's own users.
+    /// A prefix for that name, so that it cannot be mistaken for one of the store's own users.
     pub user_prefix: String,
     pub rules: Rules,
 }
@@ -40,7 +40,7 @@ pub struct Settings {
 #[derive(Debug, Clone)]
 struct Key {
     id: Option<String>,
-    /// The only one that it is for.
+    /// The only algorithm that this key may be used with, if it names one.
     algorithm: Option<Algorithm>,
     key: DecodingKey,
 }
@@ -54,7 +54,7 @@ impl Key {
         let signs =
             jwk.common.public_key_use.as_ref().is_none_or(|to| *to == jsonwebtoken::jwk::PublicKeyUse::Signature);
         let key = DecodingKey::from_jwk(jwk).ok()?;
-        // A secret is nothing that everybody may read.
+        // A published HMAC key is not secret, so it must not verify tokens.
         let is_public = key.family() != AlgorithmFamily::Hmac;
         let algorithm = match &jwk.common.key_algorithm {
             Some(named) => Some(Algorithm::from_str(&named.to_string()).ok()?),
@@ -73,7 +73,7 @@ impl Key {
 impl FromStr for ProviderKeys {
     type Err = String;
 
-    /// Of a key set, as `jwks_uri` answers it; editors put a mark in front of what they save.
+    /// Parses a key set as served at `jwks_uri`. Skips a byte order mark, which some editors add.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let set: JwkSet = serde_json::from_str(text).map_err(|error| format!("no key set (JWKS): {error}"))?;
@@ -85,7 +85,7 @@ impl FromStr for ProviderKeys {
 #[derive(Debug)]
 pub struct Provider {
     settings: Settings,
-    /// Told anew after every look, also one that failed.
+    /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
     wanted: Notify,
     pub(super) relay: OnceLock<Box<dyn Relay>>,
@@ -108,12 +108,13 @@ impl Provider {
         &self.settings
     }
 
-    /// Returns when somebody comes with a token by a key that is not known.
+    /// Waits until a token arrives that is signed by an unknown key.
     pub async fn wanted(&self) {
         self.wanted.notified().await;
     }
 
-    /// What a look at the provider found; `None` if it found nothing, and everything stays as it is.
+    /// Stores the result of fetching the provider's keys. `None` means that the fetch failed, and keeps the current
+    /// keys.
     pub fn looked(&self, found: Option<ProviderKeys>) {
         self.keys.send_modify(|keys| {
             if let Some(found) = found {
@@ -122,6 +123,8 @@ impl Provider {
         });
     }
 
+    /// Verifies a token and returns its bearer.
+    ///
     /// # Errors
     /// `Unacceptable`, with the reason.
     pub(in crate::service::auth) async fn bearer(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
@@ -134,7 +137,7 @@ impl Provider {
         let knows = |keys: &ProviderKeys| keys.0.iter().any(|key| key.may_have_signed(header.alg, id));
         if !knows(&looks.borrow_and_update()) {
             self.wanted.notify_one();
-            // Whatever comes of it, what is known then decides.
+            // Whether or not the fetch succeeds, continue with the keys known afterwards.
             tokio::time::timeout(LOOK, looks.changed()).await.ok();
         }
         let keys = looks.borrow().clone();
@@ -182,5 +185,5 @@ impl Provider {
     }
 }
 
-/// They go with every proposal.
+/// Roles are limited because they are sent with every proposal.
 const ROLES_MAX: usize = 64;

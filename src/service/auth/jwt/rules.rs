@@ -1,4 +1,4 @@
-//! Which roles somebody has by what their provider says of them.
+//! Maps the claims of an identity provider's token to roles.
 
 use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{ROOT, limits};
@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use std::str::FromStr;
 use thiserror::Error;
 
-/// `groups=platform:root; groups=tenure-*:*; sub=*:reader`.
+/// A list of rules, such as `groups=platform:root; groups=tenure-*:*; sub=*:reader`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rules(Vec<Rule>);
 
@@ -45,7 +45,8 @@ impl Pattern {
         Ok(Self { before: before.to_owned(), after })
     }
 
-    /// What the `*` stands for, or nothing.
+    /// Returns the text that the `*` matches, which is empty if there is no `*`. Returns `None` if `text` does not
+    /// match.
     fn matched<'a>(&self, text: &'a str) -> Option<&'a str> {
         match &self.after {
             None => (text == self.before).then_some(""),
@@ -72,7 +73,7 @@ impl FromStr for Rules {
     fn from_str(text: &str) -> Result<Self, RulesError> {
         let rules = text.split([';', '\n']).map(str::trim).filter(|rule| !rule.is_empty());
         let parsed = rules.map(|rule| {
-            // Values may be names of a directory, as `CN=platform,OU=groups`.
+            // Values may be LDAP names, such as `CN=platform,OU=groups`.
             let parts = rule.split_once('=').and_then(|(claim, rest)| Some((claim, rest.rsplit_once(':')?)));
             let Some((claim, (value, role))) = parts.filter(|(claim, (value, role))| {
                 !claim.trim().is_empty() && !value.trim().is_empty() && !role.trim().is_empty()
@@ -92,7 +93,8 @@ impl FromStr for Rules {
 }
 
 impl Rules {
-    /// In order, each once. Who may do everything is said by name, never by what a `*` stands for.
+    /// Returns the roles for these claims, sorted and deduplicated. `root` is granted only by a rule that spells it
+    /// out, never through a `*`.
     pub(super) fn roles(&self, claims: &Map<String, Value>) -> Vec<String> {
         let mut roles = Vec::new();
         for rule in &self.0 {
@@ -105,7 +107,7 @@ impl Rules {
         roles
     }
 
-    /// The claims that give a role, as `CLAIM=VALUE`.
+    /// Lists the claims that grant a role, as `CLAIM=VALUE`.
     pub(in crate::service::auth) fn list_claims_for(&self, role: &str) -> Vec<String> {
         let describe = |rule: &Rule| {
             let pattern = rule
@@ -118,7 +120,7 @@ impl Rules {
         self.0.iter().filter_map(describe).collect()
     }
 
-    /// Whether rules, or roles, seem to be separated by commas. A value may contain commas, so this is no error.
+    /// Whether rules or roles seem to be separated by commas. A value may contain commas, so this is not an error.
     pub(crate) fn has_stray_comma(&self) -> bool {
         self.0.iter().any(|Rule { value, roles, .. }| {
             let value = value.with("*");
@@ -129,7 +131,7 @@ impl Rules {
     }
 }
 
-/// The texts of a claim, by its name or, where that is none, the way to it: `realm_access.roles`.
+/// Returns the string values of a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`.
 fn values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
     let by_way = || {
         let mut parts = name.split('.');
@@ -137,7 +139,7 @@ fn values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
         parts.try_fold(first, |found, part| found.get(part))
     };
     match claims.get(name).or_else(by_way) {
-        // A list in a text, by the standard.
+        // The standard defines scopes as a space-separated list.
         Some(Value::String(text)) if matches!(name, "scope" | "scp") => text.split(' ').collect(),
         Some(Value::String(text)) => vec![text],
         Some(Value::Array(texts)) => texts.iter().filter_map(Value::as_str).collect(),

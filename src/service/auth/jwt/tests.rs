@@ -1,4 +1,4 @@
-//! Tokens that count, and the many that do not.
+//! Tests of valid and invalid signed tokens.
 
 use super::provider::{Provider, ProviderKeys, Settings};
 use super::{Bearer, OwnTokens, SignMethod};
@@ -15,7 +15,7 @@ use std::time::Duration;
 const NOW_MS: u64 = 1_000_000;
 const ISSUER: &str = "https://id.example";
 
-/// A key of somebody's, and its public part as providers tell it.
+/// A private key, and its public part as providers publish it.
 struct Pair {
     der: Vec<u8>,
     public: Vec<u8>,
@@ -125,7 +125,7 @@ async fn no_other_signature_is_taken_for_the_providers() {
                 .await;
         }
     }
-    // What everybody may know is no secret to sign with.
+    // A public key must not be accepted as an HMAC secret.
     let public = STANDARD.encode(&one.public);
     for secret in [&one.public[..], public.as_bytes()] {
         let key = EncodingKey::from_secret(secret).unwrap();
@@ -136,7 +136,7 @@ async fn no_other_signature_is_taken_for_the_providers() {
     refused(&provider, &signed(Some("one"), &edwards(), &claims()), "no key").await;
     refused(&provider, &format!("{}.{}.{}", parts[0], text(with("email", json!("root"))), parts[2]), "no key").await;
     refused(&provider, &format!("{}.{}.", parts[0], parts[1]), "no key").await;
-    // A key for another use or algorithm, and a secret among the keys.
+    // A key set with only an encryption key and an HMAC secret is refused.
     let mut encrypts = jwk("one", &one);
     encrypts["use"] = json!("enc");
     let secret = json!({"kty": "oct", "kid": "one", "k": "c2VjcmV0"});
@@ -159,7 +159,7 @@ async fn a_new_key_is_looked_up_and_an_outage_takes_none_away() {
     assert_eq!(found, Ok(ann()));
     provider.looked(None);
     assert_eq!(provider.bearer(&token, NOW_MS).await, Ok(ann()));
-    // What the provider has given up counts no more; whoever asks waits for a while, not for ever.
+    // A key that the provider has dropped is no longer accepted, and the request waits only for a bounded time.
     refused(&provider, &signed(Some("old"), &old, &claims()), "no key").await;
 }
 
@@ -187,7 +187,7 @@ fn etcds_tokens_name_a_user_and_a_revision() {
         assert!(other.bearer(&token, NOW_MS).is_none());
     }
     let ann = Caller::User { name: "ann".into(), auth_revision: 7 };
-    // The key alone is the last part of what it lies in.
+    // The SEC 1 key is the last part of the PKCS #8 document.
     let key = curve();
     let (parameters, plain) = ("-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n", 109);
     let plain = STANDARD.encode(&key.der[key.der.len() - plain..]);

@@ -1,4 +1,4 @@
-//! Three members: the leader is cut off with its leases, and another takes over.
+//! Lease tests on three members, such as a partitioned leader being replaced.
 
 use crate::model::{
     Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, NamespaceCommand, Op, Proposal, PutOp, RangeOp,
@@ -32,7 +32,7 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
     tokio::time::sleep(TTL * 3 / 4).await;
     let cut = Instant::now();
     members.cluster.net.cut.lock().insert(1);
-    // The old leader does not know yet; what it cannot confirm it must not answer.
+    // The old leader does not know yet, but must not answer a renewal that it cannot confirm.
     let stale = first.lease().keep_alive(&context(Duration::from_secs(1)), 7).await;
     assert!(stale.is_err(), "{stale:?}");
     let leader = members.cluster.leader_among(&[2, 3]).await;
@@ -50,7 +50,7 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
     assert!(members.has(leader, "kept"), "a renewed lease ended with the other");
     eventually("the other ends too", || !members.has(leader, "kept")).await;
     assert!(kept.elapsed() >= TTL, "ended {:?} after it was renewed", kept.elapsed());
-    // By its own clock the old leader's leases have run out long ago, and it could end none.
+    // By the old leader's clock its leases ran out long ago, but it could not expire them.
     assert!(members.has(1, "silent") && members.has(1, "kept"));
     members.cluster.net.cut.lock().clear();
     eventually("the old leader follows", || !members.has(1, "kept")).await;

@@ -1,4 +1,4 @@
-//! The core against a naive oracle on a simulated clock.
+//! Tests the core against a naive oracle on a simulated clock.
 
 use crate::service::lessor::core::{Core, Due, Renewal, floor_ms};
 use crate::test_settings::short_or_long;
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Rounding to ms at both ends: how much later than its deadline a lease may come up.
+/// How late a lease may become due, because of rounding to ms at both ends.
 const ROUNDING: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Clone)]
@@ -29,18 +29,18 @@ enum Step {
     Pass {
         micros: u64,
     },
-    /// The clock stands still for others and leaps for us, as after SIGSTOP.
+    /// The clock jumps ahead, as it does after SIGSTOP.
     Gap {
         seconds: u64,
     },
     TakeDue {
         limit: usize,
     },
-    /// What was taken has ended, or nothing of it.
+    /// Settles the taken leases: either all were expired, or none.
     Settle {
         ended: bool,
     },
-    /// Another term: every lease has its whole TTL.
+    /// A new term gives every lease its whole TTL.
     NewTerm,
 }
 
@@ -63,7 +63,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Debug, Clone, Copy)]
 struct Lease {
     ttl: Duration,
-    /// It must live until here, whatever is rounded.
+    /// The lease must live at least until this time, regardless of rounding.
     until: Duration,
     ending: bool,
     checkpointed: bool,
@@ -178,7 +178,7 @@ impl Oracle {
         assert_eq!(self.core.len(), self.leases.len());
         let first = self.leases.values().filter(|lease| !lease.ending).map(|lease| lease.until).min();
         let next = self.core.next_ms(self.now).map(Duration::from_millis);
-        // The queue wakes the driver in time for the first deadline, and not for nothing.
+        // The queue wakes the driver in time for the first deadline, and reports nothing as due that is not.
         if let Some(first) = first {
             assert!(next.is_some_and(|next| next <= (first + ROUNDING).max(self.now)), "{next:?} is after {first:?}");
         }
@@ -200,7 +200,7 @@ proptest! {
         for step in steps {
             oracle.step(step);
         }
-        // In the end all of it comes up.
+        // Eventually every lease becomes due.
         oracle.settle(false);
         oracle.now += Duration::from_secs(400);
         oracle.take(usize::MAX);
@@ -215,7 +215,7 @@ fn a_storm_comes_up_whole_in_bounded_parts() {
     for id in 1..=LEASES {
         core.start(id, 10_000, false, Duration::from_micros(u64::try_from(id).unwrap()));
     }
-    // Half of them are renewed: their items come up and go back.
+    // Half of them are renewed, so their items come up and are requeued.
     for id in (1..=LEASES).step_by(2) {
         assert_eq!(core.renew(id, 10_000, Duration::from_secs(5)), Renewal::Renewed);
     }
@@ -241,7 +241,7 @@ fn a_million_leases_cost_at_most_64_bytes_each() {
     const LEASES: i64 = 1_000_000;
     let mut core = Core::default();
     for id in 1..=LEASES {
-        // Ids are spread over all of their range.
+        // Spread the ids over their whole range.
         core.start(id.wrapping_mul(0x5851_f42d_4c95_7f2d) & i64::MAX, 60_000, false, Duration::ZERO);
     }
     let each = core.bytes() / core.len();

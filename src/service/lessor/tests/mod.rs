@@ -1,4 +1,4 @@
-//! The lessor: its core against a naive oracle, its memory, storms, and whole members.
+//! Tests of the lessor: its core against a naive oracle, memory use, expiry storms, and whole members.
 
 mod cluster;
 mod core;
