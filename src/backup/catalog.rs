@@ -1,9 +1,13 @@
-//! What there is of one cluster, by the names of the objects alone.
+//! The catalog of one cluster's backup, built from the object names alone.
 //!
-//! `image/INDEX-TERM-REVISION-TIME.snap` is the state after that log entry, `….proof` beside it says that it was read back.
-//! `log/FIRST-LAST-TERM-TIME.log` are log entries. Times are log time in milliseconds since 1970, of the last entry in
-//! it; with `.age` behind it, an object is encrypted. All numbers are padded, so that names sort as what they name.
-//! `….key.age` beside an image is a copy of the key object (`seal`), and `….upload` marks an upload (`place`).
+//! - `image/INDEX-TERM-REVISION-TIME.snap` is the state after that log entry.
+//! - `….proof` next to an image says that it was read back and verified.
+//! - `….key.age` next to an image is a copy of the key object (`seal`).
+//! - `….upload` marks an upload in progress (`place`).
+//! - `log/FIRST-LAST-TERM-TIME.log` is a segment: a range of log entries.
+//!
+//! TIME is the log time of the object's last entry, in milliseconds since 1970. An encrypted object has the suffix
+//! `.age`. All numbers are zero-padded, so that names sort in numeric order.
 
 use super::error::BackupError;
 use super::place::{MARKER_SUFFIX, Place};
@@ -12,13 +16,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// So many small parts of the log become one, or fewer that are half of the size it may have: else there would be hundreds
-/// of thousands after a day.
+/// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES`. Without merging there
+/// would be hundreds of thousands after a day.
 const MERGED: usize = 60;
 const MERGED_MAX: usize = 1_000;
 const MERGED_BYTES: u64 = 16 << 20;
 const SMALL_BYTES: u64 = 2 << 20;
-/// Of the group of members: there is one in a cluster.
+/// The folder of the Raft group. A cluster has only one group.
 const GROUP: &str = "0";
 pub(super) const SEALED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
@@ -31,7 +35,7 @@ pub struct Image {
     pub at_ms: u64,
     pub bytes: u64,
     pub is_sealed: bool,
-    /// It was read back and loaded.
+    /// Whether the image was read back and verified.
     pub is_proved: bool,
 }
 
@@ -47,24 +51,24 @@ pub struct Segment {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Catalog {
-    /// Rising.
+    /// The images, oldest first.
     pub images: Vec<Image>,
-    /// By their first entries; they may overlap where the lead changed.
+    /// The segments, ordered by first entry. They may overlap where the leader changed.
     pub segments: Vec<Segment>,
-    /// What is in one of these, too, since it was merged.
+    /// Segments that are redundant, because they were merged into one of `segments`.
     pub(super) merged: Vec<Segment>,
     /// The names of the key object's copies, oldest first.
     pub(super) key_copies: Vec<String>,
-    /// The names of the markers of uploads.
+    /// The names of the upload markers.
     pub(super) uploads: Vec<String>,
 }
 
-/// Where a cluster's backups lie.
+/// Returns the folder that holds a cluster's backups.
 pub(super) fn cluster(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// Where all of a group lies.
+/// Returns the folder that holds the objects of a cluster's Raft group.
 pub(super) fn group(cluster: &str) -> String {
     format!("{cluster}/{GROUP}")
 }
@@ -95,7 +99,7 @@ fn bare_name(stored: &str) -> &str {
 }
 
 impl Image {
-    /// Without what says that it is sealed.
+    /// Returns the object's name without the suffix for encryption.
     pub(super) fn name(&self) -> String {
         let Self { index, term, revision, at_ms, .. } = self;
         format!("image/{index:020}-{term:010}-{revision:016}-{at_ms:014}.snap")
@@ -158,7 +162,7 @@ impl Listing {
         catalog.key_copies.sort();
         catalog.images.iter_mut().for_each(|image| image.is_proved = proofs.contains(&(image.index, image.term)));
         catalog.images.sort();
-        // Of those that begin together the longest first.
+        // Among segments with the same first entry, the longest comes first.
         catalog.segments.sort_by_key(|segment| (segment.first, Reverse(segment.last), segment.term));
         let mut reached = None;
         catalog.merged = catalog
@@ -173,9 +177,9 @@ impl Listing {
     }
 }
 
-/// Returns the index of the newest entry in the backup, or `None` if there is no image to go on from.
+/// Returns the index of the newest entry in the backup, or `None` if there is no image to continue from.
 ///
-/// It looks back from `applied` in growing steps, so its cost does not depend on how many parts there are.
+/// It searches backwards from `applied` in growing steps, so its cost does not depend on the number of segments.
 pub(super) async fn find_end(place: &Place, group: &str, applied: u64) -> Result<Option<u64>, BackupError> {
     let Some(image) = Catalog::fetch_images(place, group).await?.images.pop() else { return Ok(None) };
     let mut distance = 256_u64;
@@ -199,7 +203,7 @@ impl Catalog {
         Ok(listing.finish())
     }
 
-    /// As `fetch`, without the log.
+    /// Like `fetch`, but skips the log segments.
     pub(super) async fn fetch_images(place: &Place, group: &str) -> Result<Self, BackupError> {
         let mut listing = Listing::default();
         listing.add_images(place, group).await?;
@@ -210,7 +214,8 @@ impl Catalog {
         self.images.iter().rfind(|image| image.is_proved)
     }
 
-    /// The log from behind that entry on, without a gap, and what of it is not in a former one.
+    /// Returns the segments that continue the log after entry `after` without a gap. Skips segments that add no new
+    /// entries.
     pub(super) fn chain(&self, after: u64) -> Vec<&Segment> {
         let mut reached = after;
         let mut chain = Vec::new();
@@ -223,35 +228,37 @@ impl Catalog {
         chain
     }
 
-    /// Up to which entry, and to when, the state can be built from this image.
+    /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
     pub fn reach(&self, image: &Image) -> (u64, u64) {
         self.chain(image.index).last().map_or((image.index, image.at_ms), |last| (last.last, last.at_ms))
     }
 
-    /// The newest image from which the state at that time can be built, or the newest state.
+    /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
+    /// Prefers verified images.
     #[must_use]
     pub fn image_for(&self, at_ms: Option<u64>) -> Option<&Image> {
         let proved = self.images.iter().rev().filter(|image| image.is_proved);
         let all = self.images.iter().rev();
         let fits = |image: &&Image| at_ms.is_none_or(|at_ms| image.at_ms <= at_ms);
-        // Behind the end of it all nothing is missing that there was.
+        // A time after the end of the backup is fine if this image reaches that end.
         let reaches = |image: &&Image| {
             let (_, reached_ms) = self.reach(image);
             at_ms.is_none_or(|at_ms| reached_ms >= at_ms || reached_ms == self.newest_ms())
         };
-        // One that nobody has tried yet is better than none.
+        // An unverified image is better than none.
         proved.chain(all).find(|image| fits(image) && reaches(image))
     }
 
-    /// Of all that there is.
+    /// Returns the log time of the newest image or segment.
     #[must_use]
     pub fn newest_ms(&self) -> u64 {
         let images = self.images.iter().map(|image| image.at_ms);
         images.chain(self.segments.iter().map(|segment| segment.at_ms)).max().unwrap_or(0)
     }
 
-    /// Returns the runs of neighbours that are to become one part each. None crosses an image, where the key may change.
+    /// Returns the runs of adjacent segments that should each be merged into one. No run crosses an image, because the
+    /// key may change there.
     pub(super) fn list_mergeable(&self) -> Vec<&[Segment]> {
         let mut runs = Vec::new();
         let mut rest = &self.segments[..];
@@ -275,11 +282,12 @@ impl Catalog {
         runs
     }
 
-    /// The stored names of objects that are needed neither for a moment within `keep` nor for the newest `count` images.
+    /// Returns the stored names of the objects that can be deleted: those that are needed neither to restore a moment
+    /// within `keep` nor for the newest `count` images.
     pub(super) fn superfluous(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
         let since_ms = now_ms.saturating_sub(u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
         let proved: Vec<&Image> = self.images.iter().filter(|image| image.is_proved).collect();
-        // The newest that is old enough to build any moment that is kept, but no fewer than wanted.
+        // Keep the newest image that is old enough to restore every moment within `keep`, and at least `count` images.
         let by_age = proved.iter().rposition(|image| image.at_ms <= since_ms);
         let by_count = proved.len().checked_sub(count.max(1));
         let (Some(by_age), Some(by_count)) = (by_age, by_count) else { return Vec::new() };
@@ -290,7 +298,7 @@ impl Catalog {
             proof.into_iter().chain([image.name()]).map(|name| stored_name(name, image.is_sealed))
         });
         let segments = self.segments.iter().filter(|segment| segment.last <= oldest.index);
-        // A key's copy goes only after its image, which may be under retention.
+        // A copy of the key is deleted only after its image, which may be under retention.
         let first_key = self.images.first().map(Image::key_name);
         let keys = self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).cloned();
         keys.chain(images).chain(segments.map(|segment| stored_name(segment.name(), segment.is_sealed))).collect()
@@ -336,7 +344,7 @@ mod tests {
                 segment(11, 20, 2_000),
                 segment(15, 40, 4_000),
                 segment(41, 60, 6_000),
-                // Nobody has 61 to 69.
+                // Entries 61 to 69 are missing.
                 segment(70, 95, 9_500),
             ],
             ..Catalog::default()

@@ -1,17 +1,17 @@
-//! What can go wrong with a backup, in words for who runs it.
+//! Backup errors, worded for the operator.
 
 use crate::model::Fault;
 use thiserror::Error;
 
 #[derive(Debug, Clone, Error)]
 pub enum BackupError {
-    /// Of what was asked for.
+    /// The request or the configuration is invalid, or cannot be satisfied.
     #[error("{0}")]
     Wanted(String),
-    /// The store does not answer, or refuses.
+    /// The store does not respond, or refuses the request.
     #[error("{what}: {why}")]
     Store { what: String, why: String },
-    /// It was there a moment ago: parts of the log are merged now and then.
+    /// An object disappeared after it was listed, which happens when log segments are merged.
     #[error("{0} is missing in the backup")]
     Gone(String),
     #[error("{what} is damaged: {why}")]

@@ -11,16 +11,17 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
 
-/// What is known about one image. A field is `None` if it is encrypted with a key that is not at hand.
+/// What is known about one image. A field is `None` if its data is encrypted with a key that is not available.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Details {
     pub proof: Option<Proof>,
-    /// The revision that the image and the log after it reach. Also `None` if the last part does not say.
+    /// The revision that the image and the log after it reach. Also `None` if the last segment does not record it.
     pub covered_revision: Option<Revision>,
 }
 
-/// Returns the details of each image, in the catalog's order. What would trouble a restore becomes a warning.
+/// Returns the details of each image, in the catalog's order. Problems that would affect a restore are reported as
+/// warnings.
 pub async fn inspect_images(place: &Place, key_file: Option<&Path>, cluster: u64, catalog: &Catalog) -> Vec<Details> {
     let name = catalog::cluster(cluster);
     let group = catalog::group(&name);

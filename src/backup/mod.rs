@@ -1,9 +1,10 @@
-//! Backups that look after themselves (rank 4): while this member leads, the log goes to a directory or a bucket as it is
-//! applied, and whole images of the state now and then; from them the state of any moment can be built again.
+//! Continuous backups (rank 4). While this member leads, it ships the log to a directory or bucket as it is applied,
+//! and periodically a full image of the state. The state at any moment can be rebuilt from these.
 //!
-//! Below the name of the cluster lie `image/` and `log/` (`catalog`). Invariants: nothing there is written over; an image
-//! counts once it has been read back and checked, and only then are older ones let go; a segment holds entries that were
-//! applied, so whoever ships the same ones again ships the same. It must not know requests, or what a command means.
+//! Each cluster's folder contains `image/` and `log/` (`catalog`). Invariants: no object is ever overwritten; an image
+//! counts only once it has been read back and verified, and only then are older ones deleted; a segment holds only
+//! applied entries, so any member that ships the same range ships the same entries. It must not know requests, or what
+//! a command means.
 
 mod catalog;
 mod error;

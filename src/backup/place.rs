@@ -1,7 +1,7 @@
-//! Where backups lie: a directory, or a bucket of S3 and what speaks it, of Google Cloud Storage or of Azure.
+//! Where backups are stored: a directory, or a bucket in S3 (or a compatible store), Google Cloud Storage or Azure.
 //!
-//! Credentials come from the environment, from files that it names, or from the machine's own role, as the providers'
-//! tools find them. Invariant: an object is there whole or not at all.
+//! Credentials are found as the providers' own tools find them: in the environment, in files that it names, or from the
+//! machine's role. Invariant: an object exists completely or not at all.
 
 mod aws;
 mod azure;
@@ -33,7 +33,7 @@ use std::time::Duration;
 const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// If the text names one, by its path or as a URL.
+/// Returns the directory that `text` names, if it is a path or a `file://` URL.
 fn directory(text: &str) -> Option<PathBuf> {
     if let Some(path) = text.strip_prefix("file://").filter(|path| path.starts_with('/')) {
         return Some(OsString::from_vec(percent_decode_str(path).collect()).into());
@@ -41,7 +41,7 @@ fn directory(text: &str) -> Option<PathBuf> {
     (!text.is_empty() && !text.contains("://")).then(|| text.into())
 }
 
-/// A cheap handle.
+/// A handle to a backup directory or bucket. It is cheap to clone.
 #[derive(Clone)]
 pub struct Place {
     backend: Arc<Backend>,
@@ -57,10 +57,10 @@ impl fmt::Debug for Place {
 }
 
 impl Place {
-    /// As [`Self::open`], but makes the directory.
+    /// Like `open`, but first creates the directory if `text` names one.
     ///
     /// # Errors
-    /// As there, or if it cannot be made.
+    /// Same as `open`, or if the directory cannot be created.
     pub fn create(text: &str) -> Result<Self, BackupError> {
         if let Some(dir) = directory(text) {
             std::fs::create_dir_all(&dir).map_err(|error| BackupError::Wanted(format!("{text}: {error}")))?;
@@ -68,7 +68,7 @@ impl Place {
         Self::open(text)
     }
 
-    /// `DIR`, `file:///DIR`, `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.
+    /// Opens `DIR`, `file:///DIR`, `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.
     ///
     /// # Errors
     /// If the text is none of these, or there is no such directory.
@@ -125,7 +125,7 @@ impl Place {
         &*self.backend.client.objects
     }
 
-    /// As it was given.
+    /// Returns the location as the user wrote it.
     #[must_use]
     pub fn shown(&self) -> &str {
         &self.shown
@@ -147,7 +147,7 @@ impl Place {
         )
     }
 
-    /// Writes an object, unless it exists. In that case, returns what it holds.
+    /// Writes an object unless it exists. If it does, returns its contents.
     pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<Option<Bytes>, BackupError> {
         let mut tries = 0;
         loop {
@@ -176,7 +176,8 @@ impl Place {
         }
     }
 
-    /// Visits the objects in a folder with name and length, in any order. With `after`, only names that sort after it.
+    /// Calls `visit` with the name and length of each object in a folder, in any order. With `after`, it visits only
+    /// names that sort after it.
     pub(super) async fn list(
         &self,
         folder: &str,
@@ -197,7 +198,7 @@ impl Place {
         Ok(())
     }
 
-    /// The names right below the root.
+    /// Returns the names of the folders directly below the root.
     pub(super) async fn top(&self) -> Result<Vec<String>, BackupError> {
         let found = self.store().list_with_delimiter(Some(&self.root)).await;
         let found = found.map_err(|error| self.failed("", &error))?;

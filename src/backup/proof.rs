@@ -1,4 +1,4 @@
-//! Reading a backup back: what was never checked is no backup.
+//! Reads a backup back and verifies it. An unverified backup cannot be relied on.
 
 use super::catalog::{self, Image};
 use super::error::BackupError;
@@ -19,24 +19,24 @@ use std::io::{self, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Values need not be at hand.
+/// A small cache is enough, because values need not stay in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
 const READ_AHEAD_BLOCKS: usize = 32;
 
-/// What lies beside an image that was read back.
+/// The record that is stored next to an image once it has been verified.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
     pub keys: u64,
-    /// 32 lower-case hex digits.
+    /// The hash of the state, as 32 lower-case hex digits.
     pub state_hash: String,
-    /// How long checking it took.
+    /// How long the verification took.
     pub load_ms: u64,
 }
 
-/// What was found when an image was read back; `None` if it was not.
+/// Returns the result of an image's verification, or `None` if it has not been verified.
 ///
 /// # Errors
-/// If the store does not answer, or the key is missing.
+/// If the store does not respond, or the key is missing.
 pub async fn proof_of(
     place: &Place,
     key_file: Option<&Path>,
@@ -60,7 +60,7 @@ pub(super) async fn fetch_proof(
     serde_json::from_reader(opened).map(Some).map_err(|why| BackupError::damaged(&name, why))
 }
 
-/// Fetches an image into `dir`, opened; gives the file's path.
+/// Downloads an image into `dir`, decrypts it if needed, and returns the file's path.
 pub(super) async fn fetch(
     place: &Place,
     seal: &Seal,
@@ -86,7 +86,8 @@ pub(super) async fn fetch(
     Ok(file)
 }
 
-/// Takes away a directory for images. Large files go a part at a time: what others flush would wait for the whole.
+/// Removes a scratch directory for images. Large files are removed piece by piece, because other writers' flushes would
+/// have to wait for a whole file to be freed.
 pub(super) fn clear(dir: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -110,7 +111,7 @@ fn open_file(seal: &Seal, name: &str, from: &Path, to: &Path) -> Result<(), Back
     to.flush().map_err(local)
 }
 
-/// The state that a file holds, over an engine for what is added to it. All of it is checked.
+/// Verifies a whole image file and loads its state. `engine` stores whatever is added to that state later.
 pub(super) fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fault> {
     verify_file(&RealDisk, file)?;
     let store = open_store(engine)?;
@@ -120,7 +121,7 @@ pub(super) fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, Fau
     Machines::restore_over(bytes, store, &options, reader.read_ahead(READ_AHEAD_BLOCKS)?)
 }
 
-/// Checks a file as `load` does, but keeps no keys in memory. `dir` takes temporary files.
+/// Verifies a file as `load` does, but keeps no keys in memory. Temporary files go in `dir`.
 pub(super) fn verify(file: &Path, dir: &Path) -> Result<Verified, Fault> {
     verify_file(&RealDisk, file)?;
     let options = machine::Options { value_cache_bytes: 0, give_way, ..machine::Options::default() };
@@ -134,7 +135,7 @@ fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Fault> {
     BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new)
 }
 
-/// One file for each pile, in this directory.
+/// Spills each pile to its own file in this directory.
 struct SpillFiles<'a>(&'a Path);
 
 impl Spill for SpillFiles<'_> {

@@ -1,4 +1,4 @@
-//! The state of any moment: the newest image before it, and the log from there on.
+//! Rebuilds the state at any moment from the newest image before it and the log after that image.
 
 use super::catalog::{self, Catalog, Image, Segment, list_cluster_ids};
 use super::error::BackupError;
@@ -18,26 +18,26 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// So many parts of the log are fetched at once, but not much more than so many bytes.
+/// How many segments are fetched at once. `AHEAD_BYTES` roughly limits their total size.
 const SEGMENTS_AHEAD: usize = 64;
 const AHEAD_BYTES: u64 = 64 << 20;
-/// How often it is begun anew because parts were merged meanwhile.
+/// How many times a rebuild is attempted if segments are merged while it runs.
 const TRIES: usize = 3;
 
-/// What is to be built.
+/// Which state to rebuild, and from where.
 #[derive(Debug, Clone)]
 pub struct Wanted {
     pub place: Place,
     pub key_file: Option<PathBuf>,
-    /// `None`: the only one there.
+    /// The cluster's id. `None` selects the only cluster in the backup.
     pub cluster: Option<u64>,
-    /// Log time; `None`: the newest state.
+    /// The log time to restore to. `None` selects the newest state.
     pub at_ms: Option<u64>,
-    /// Only this one, which becomes a store of its own.
+    /// If set, only this namespace is rebuilt, as a store of its own.
     pub namespace: Option<String>,
 }
 
-/// What was built.
+/// The result of a rebuild.
 #[derive(Debug)]
 pub struct Rebuilt {
     pub machines: Machines,
@@ -48,16 +48,16 @@ pub struct Rebuilt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     pub revision: Revision,
-    /// Log time of the last entry that is in it.
+    /// The log time of the last entry in the state.
     pub at_ms: u64,
-    /// Log entries applied to the image.
+    /// The number of log entries that were applied on top of the image.
     pub entries: u64,
 }
 
-/// The clusters that have backups there, each with what there is of it.
+/// Returns the id and catalog of each cluster that has backups in `place`.
 ///
 /// # Errors
-/// If the store does not answer.
+/// If the store does not respond.
 pub async fn clusters(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
     fetch_catalogs(place, list_cluster_ids(place).await?).await
 }
@@ -96,10 +96,10 @@ async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
     }
 }
 
-/// Builds the state, with `dir` for what it needs on disk meanwhile and as long as the state is used.
+/// Rebuilds the state. `dir` holds working files, which are needed for as long as the state is in use.
 ///
 /// # Errors
-/// If there is no such moment in the backup, or it is damaged.
+/// If the backup does not cover that moment, or is damaged.
 pub async fn rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
     for _ in 1..TRIES {
         match try_to_rebuild(wanted, dir, tasks).await {
@@ -165,7 +165,7 @@ fn no_such_moment(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     BackupError::Wanted(format!("a part of the log is missing there: choose {before} or before, or {after} or after"))
 }
 
-/// Says so if the log goes on behind a hole, where a restore from this image stops.
+/// Returns a warning if the log continues after a gap, at which a restore from this image would stop.
 pub(super) fn describe_gap(catalog: &Catalog, image: &Image) -> Option<String> {
     let (reached, reached_ms) = catalog.reach(image);
     let last = catalog.segments.last().filter(|last| last.last > reached)?;
@@ -175,7 +175,7 @@ pub(super) fn describe_gap(catalog: &Catalog, image: &Image) -> Option<String> {
     ))
 }
 
-/// Fetches parts of the log, several at once, and yields them in order.
+/// Fetches log segments, several at once, and yields them in order.
 pub(super) fn fetch_all<'a>(
     place: &'a Place,
     seal: &'a Seal,

@@ -1,8 +1,8 @@
-//! Backups that only who has the key can read: each object is a file of the age format, which `age` itself opens, too.
+//! Encrypts backups. Each object is a file in the age format, so the `age` command can decrypt it too.
 //!
-//! A key file holds an identity as `age-keygen` writes it, or a passphrase. Deriving a key from a passphrase is slow, as it
-//! should be, so it opens only the identity that lies beside the backups, in `key.age`. That is the key object. A copy of it
-//! goes with each image, because a lifecycle rule deletes the oldest object first.
+//! A key file holds either an identity as `age-keygen` writes it, or a passphrase. Deriving a key from a passphrase is
+//! deliberately slow, so the passphrase only decrypts an identity that is stored with the backups in `key.age`, the key
+//! object. Each image gets a copy of the key object, because a lifecycle rule deletes the oldest object first.
 
 mod key_file;
 
@@ -22,19 +22,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const KEY: &str = "key.age";
-/// Of scrypt, as a power of two: some tenths of a second and 128 MiB. What others have set may take more.
+/// The scrypt work factor, as a power of two. It takes a few tenths of a second and 128 MiB. Key objects that were
+/// written elsewhere may use up to `WORK_MAX`.
 const WORK: u8 = 17;
 const WORK_MAX: u8 = 20;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Encrypts and decrypts objects. The default leaves them in plain.
+/// Encrypts and decrypts objects. The default leaves them unencrypted.
 #[derive(Clone, Default)]
 pub struct Seal {
-    /// The first one encrypts. There is a second if the key object was replaced after an image was written.
+    /// The keys. The first is used to encrypt. There is a second if the key object was replaced after an image was
+    /// written.
     identities: Vec<Arc<x25519::Identity>>,
     /// The first identity, encrypted with the passphrase.
     key_object: Option<Bytes>,
-    /// Why the passphrase is no secret, and what to do.
+    /// A warning that the passphrase is not really secret, with advice on what to do.
     pub(super) weakness: Option<String>,
     /// Whether there were encrypted images but no key object, so that a new key was made.
     pub(super) replaces_lost_key: bool,
@@ -46,11 +48,12 @@ impl fmt::Debug for Seal {
     }
 }
 
-/// Refuses a file that is no usable key, if the place is known to be new. In other places the leader raises an alarm.
+/// Rejects a file that is not a usable key, if the place is known to have no backups yet. Otherwise the leader raises
+/// an alarm later.
 pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
     let refusal = match key_file::read(file) {
         Ok(Key::Passphrase { misread: Some(kind), .. }) => key_file::refuse(file, kind),
-        // A secret may be mounted or filled after the start.
+        // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
         Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
         _ => return Ok(()),
     };
@@ -70,7 +73,7 @@ async fn create_key_object(passphrase: &SecretString, place: &Place, name: &str)
     let text = x25519::Identity::generate().to_string();
     let object = unhurried(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
     let object = Bytes::from(object.map_err(|why| BackupError::store(name, why))?);
-    // Another member may have been first.
+    // If another member wrote the key object first, use that one.
     Ok(place.put(name, object.clone()).await?.unwrap_or(object))
 }
 
@@ -93,15 +96,16 @@ fn open_key_object(
 }
 
 impl Seal {
-    /// By a key file. `cluster` is where its backups lie; the key there is made if `writes`.
+    /// Loads the keys from a key file. `cluster` is the folder of the cluster's backups. If `writes` is set, a missing
+    /// key object is created there.
     ///
     /// # Errors
-    /// If the file has no key, the passphrase is wrong, or the store does not answer.
+    /// If the file has no key, the passphrase is wrong, or the store does not respond.
     pub async fn open(file: Option<&Path>, place: &Place, cluster: &str, writes: bool) -> Result<Self, BackupError> {
         Self::open_for(None, file, place, cluster, writes).await
     }
 
-    /// As `open`. Beside the key object it uses this image's copy, or else the newest.
+    /// Like `open`. Besides the key object, it tries this image's copy of it, or else the newest copy.
     pub(super) async fn open_for(
         image: Option<&Image>,
         file: Option<&Path>,
@@ -147,13 +151,13 @@ impl Seal {
         failure.filter(|_| !seal.is_on()).map_or(Ok(seal), Err)
     }
 
-    /// Writes the key object under this name if it is missing there, and returns whether it was.
+    /// Writes the key object under this name if it is missing there. Returns whether it was missing.
     pub(super) async fn ensure_key_object(&self, place: &Place, name: &str) -> Result<bool, BackupError> {
         let Some(object) = &self.key_object else { return Ok(false) };
         Ok(place.get(name).await?.is_none() && place.put(name, object.clone()).await?.is_none())
     }
 
-    /// Whether what is written is encrypted.
+    /// Whether new objects are encrypted.
     pub(super) fn is_on(&self) -> bool {
         !self.identities.is_empty()
     }
@@ -164,7 +168,7 @@ impl Seal {
         sealed.map(Bytes::from).map_err(|why| BackupError::store("sealing a backup", why))
     }
 
-    /// What is written to it goes on sealed. It must be `finish`ed.
+    /// Wraps `to` in a writer that encrypts, if encryption is on. The caller must call `finish` on it.
     pub(super) fn closing<W: Write>(&self, to: W) -> io::Result<Closing<W>> {
         let Some(identity) = self.identities.first() else { return Ok(Closing::Plain(to)) };
         let recipient = identity.to_public();
@@ -172,7 +176,7 @@ impl Seal {
         Ok(Closing::Sealed(Box::new(encryptor.wrap_output(to)?)))
     }
 
-    /// The content of an object that is sealed, or not.
+    /// Returns a reader for an object's contents, which decrypts them if `is_sealed`.
     pub(super) fn opening<'a>(
         &self,
         what: &str,

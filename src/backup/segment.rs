@@ -1,14 +1,15 @@
-//! A part of the log as an object: entries as members keep them, one after the other.
+//! The encoding of a log segment: a sequence of entries, each as members store it.
 
 use super::error::BackupError;
 use crate::model::Revision;
 use crate::storage::wal::WalEntry;
 use bytes::{Buf, Bytes};
 
-/// The form and its version.
+/// Identifies the format and its version.
 const MAGIC: &[u8; 8] = b"TENLOG\x00\x01";
 const CHECKSUM_BYTES: usize = 4;
-/// Starts a note that holds a revision. A note has the form of an entry with index 0, so 0.2.0 skips it as applied.
+/// The prefix of a note that holds a revision. A note is encoded as an entry with index 0, so 0.2.0 skips it as already
+/// applied.
 const REVISION_NOTE: &[u8] = b"revision:";
 
 #[derive(Debug, Default, PartialEq)]
@@ -29,7 +30,7 @@ impl Content {
     pub(super) fn decode(name: &str, bytes: Bytes) -> Result<Self, BackupError> {
         let mut entries = decode(name, bytes)?;
         let revision = entries.last().and_then(parse_note);
-        // 0.2.0 keeps the notes of the parts that it merges.
+        // Notes can be anywhere, because 0.2.0 keeps those of the segments that it merges.
         entries.retain(|entry| parse_note(entry).is_none());
         Ok(Self { entries, revision })
     }
@@ -40,7 +41,7 @@ fn parse_note(entry: &WalEntry) -> Option<Revision> {
     number.try_into().ok().map(Revision::from_le_bytes)
 }
 
-/// The magic, each entry's index, length and bytes, and a checksum (CRC-32C) of it all; numbers are little-endian.
+/// Writes the magic, then each entry's index, length and bytes, then a CRC-32C of all that. Numbers are little-endian.
 fn encode<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     for WalEntry { index, bytes: entry } in entries {

@@ -1,8 +1,9 @@
-//! What the leader does for the backups: the log goes out as it is applied, images now and then, and what is not needed
-//! any more is let go.
+//! The leader's backup work: it ships the log as it is applied, adds images periodically, and deletes objects that are
+//! no longer needed.
 //!
-//! A member that comes to lead goes on where the last left off, as the names there say. Where the log has a gap (it was
-//! let go here before the store answered again, or a backup took the place of the state), a new image begins a new chain.
+//! A new leader continues where the last one stopped, going by the object names. A new image starts a new chain
+//! wherever the log has a gap: either it was purged here while the store was unreachable, or a restore replaced the
+//! state.
 
 mod alarm;
 mod images;
@@ -27,35 +28,36 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, OnceCell};
 
-/// Between the beginnings of two parts of the log, so that a busy cluster does not write thousands of small ones.
+/// The interval between segments while there is no backlog, so that a busy cluster does not write thousands of small
+/// ones.
 const GATHER: Duration = Duration::from_millis(400);
 const SEGMENT_BYTES: usize = 4 << 20;
-/// After a failure, as the way there may be narrow.
+/// The segment size after a failure, in case the link is slow.
 const SEGMENT_BYTES_CAREFUL: usize = 256 << 10;
-/// To encode more takes milliseconds.
+/// Encoding a segment larger than this takes milliseconds.
 const LONG_BYTES: usize = 256 << 10;
-/// How long one may take before it is tried anew.
+/// How long sending a segment may take before it is retried.
 const SENT: Duration = Duration::from_secs(20);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const MEASURE: Duration = Duration::from_millis(500);
 const KEY_CHECK: Duration = Duration::from_secs(10);
-/// How long it stays an alarm that the key object was missing: if it could be put back, and if not.
+/// How long the alarm for a missing key object lasts: if the object could be restored, and if it could not.
 const KEY_RESTORED_ALARM: Duration = Duration::from_secs(60);
 const KEY_LOST_ALARM: Duration = Duration::from_secs(3600);
 
-/// How much is kept.
+/// How much backup history is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// Every moment since then can be built.
+    /// Every moment within this period can be restored.
     pub age: Duration,
-    /// At least so many images that were proved.
+    /// The minimum number of verified images to keep.
     pub images: usize,
-    /// The oldest that the newest image gets.
+    /// A new image is due when the newest one is this old.
     pub image_every: Duration,
 }
 
-/// Told what is wrong with the backups, or that nothing is any more.
+/// A callback that gets the current backup alarm, or `None` if there is none.
 pub type Told = Arc<dyn Fn(Option<String>) + Send + Sync>;
 
 pub struct Shipper {
@@ -63,7 +65,7 @@ pub struct Shipper {
     pub key_file: Option<PathBuf>,
     pub cluster_id: u64,
     pub retention: Retention,
-    /// A directory for images that are read back.
+    /// A scratch directory for images that are being verified.
     pub scratch: PathBuf,
     pub consensus: Consensus,
     pub snapshots: SnapshotStore,
@@ -79,7 +81,7 @@ impl fmt::Debug for Shipper {
     }
 }
 
-/// What the parts of one term's work tell each other.
+/// The state that the backup tasks of one leadership term share.
 #[derive(Default)]
 struct Term {
     term: u64,
@@ -100,13 +102,13 @@ impl Term {
 }
 
 struct Shipped {
-    /// The last index that needs no sending any more.
+    /// The last index that no longer needs to be sent.
     last: u64,
     has_more: bool,
 }
 
 impl Shipper {
-    /// Until the member stops.
+    /// Ships backups whenever this member leads, until it stops.
     pub async fn run(self) {
         let mut leading = self.consensus.leader().watch_term();
         loop {
@@ -152,7 +154,7 @@ impl Shipper {
         Ok(seal)
     }
 
-    /// Puts the key object back if it goes missing.
+    /// Restores the key object if it goes missing.
     async fn watch_key(&self, work: &Term) {
         let name = seal::name_key_object(&catalog::cluster(self.cluster_id));
         loop {
@@ -162,7 +164,7 @@ impl Shipper {
             self.note(&mut work.troubles.lock().key, was_missing.as_ref().err());
             if matches!(was_missing, Ok(true)) {
                 self.report_missing_key(work, "and has been written again", KEY_RESTORED_ALARM);
-                // Whatever deleted it may have deleted more.
+                // Whatever deleted it may have deleted other objects too, so check the images now.
                 work.look.notify_one();
             }
         }
@@ -178,7 +180,7 @@ impl Shipper {
         work.troubles.lock().key_event = Some((text, self.clock.monotonic() + alarm));
     }
 
-    /// Records how one try ended. `None` is a success.
+    /// Records the result of one attempt. `None` means success.
     fn note(&self, streak: &mut Streak, error: Option<&BackupError>) {
         if error.is_some() {
             self.metrics.backup_failures.inc();
@@ -186,7 +188,7 @@ impl Shipper {
         streak.note(error, self.clock.monotonic());
     }
 
-    /// Tells how far the store is behind.
+    /// Periodically reports the backup's lag and its current alarm.
     async fn measure(&self, work: &Term) {
         let (mut ticks, timeout) = (tokio::time::interval(MEASURE), self.place.timed_out());
         loop {
@@ -197,7 +199,7 @@ impl Shipper {
         }
     }
 
-    /// Returns the first entry to send. Tries until the store answers.
+    /// Returns the index of the first entry to send. Retries until the store responds.
     async fn find_next(&self, work: &Term) -> u64 {
         work.troubles.lock().behind_since = Some(self.clock.monotonic());
         let mut pause = RETRY_MIN;
@@ -208,7 +210,8 @@ impl Shipper {
             if let Ok(end) = end {
                 work.shipped.store(end.unwrap_or(0), Ordering::Relaxed);
                 if let Some(end) = end.filter(|end| *end > applied) {
-                    // Nothing is sent before this member gets there. If that takes long, the alarm needs a cause.
+                    // Nothing is sent until this member has applied that far. If that takes long, the alarm needs a
+                    // cause.
                     let why = format!(
                         "it has entries up to {end}, beyond this member's log. If the data was put back from a copy, choose a new --backup-to"
                     );
@@ -243,7 +246,7 @@ impl Shipper {
                     next = last.saturating_add(1);
                     pause = RETRY_MIN;
 
-                    // What came meanwhile is no older than this part's beginning.
+                    // Entries that were applied meanwhile are no older than the start of this segment's upload.
                     let is_behind = applied.borrow().covers(next);
                     if has_moved || !is_behind {
                         work.troubles.lock().behind_since = is_behind.then_some(begun);
@@ -266,13 +269,13 @@ impl Shipper {
         let progress = self.measure_progress();
         let applied = progress.applied.map_or(0, |at| at.index);
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
-            // The log was let go before it could be sent, or another wrote there by the same cluster's name.
+            // The log was purged before it could be sent, or another cluster with the same id wrote to this place.
             let first = self.consensus.storage().first_log_index();
             tracing::warn!(next, first, "the backup has a gap, and begins again with a whole image");
             work.want_image();
             return Ok(Shipped { last: first.saturating_sub(1), has_more: true });
         };
-        // The revision is known only for that index.
+        // The revision is only known for index `applied`, so stop there.
         entries.retain(|entry| entry.index <= applied);
         let Some(last) = entries.last().map(|last| last.index) else {
             return Ok(Shipped { last: next.saturating_sub(1), has_more: false });
@@ -288,7 +291,7 @@ impl Shipper {
         Ok(Shipped { last, has_more: applied > last })
     }
 
-    /// The state of `default`. Its position and revision always match, also while it applies a long command.
+    /// Returns the progress of `default`. Its position and revision always match, even while it applies a long command.
     fn measure_progress(&self) -> Progress {
         let view = self.consensus.reader().view();
         Progress { applied: view.applied(), revision: view.revision(), now_ms: view.now_ms() }
@@ -299,7 +302,7 @@ impl Shipper {
         let is_long = content.entries.iter().map(|entry| entry.bytes.len()).sum::<usize>() > LONG_BYTES;
         let bytes = unhurried(is_long, || seal.close(content.encode()))?;
         let Some(existing) = self.place.put(&name, bytes).await? else { return Ok(()) };
-        // Two encrypted copies of the same entries differ.
+        // Compare the decrypted entries, because two encryptions of the same data differ.
         if unhurried(is_long, || rebuild::open_segment(seal, &name, existing))?.entries != content.entries {
             return Err(BackupError::damaged(
                 &name,

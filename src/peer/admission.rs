@@ -1,31 +1,32 @@
-//! Who is let in at the peer port.
+//! Decides which callers the peer port admits.
 //!
-//! Invariants: whom the membership knows by a key is let in by that key alone; once others know this member by its
-//! key, and so speak TLS with it, nobody is let in without one; who was removed is let in no more.
+//! Invariants: if the membership has a key for a member, that member is admitted only with that key; once the
+//! membership has a key for this member, so that the others use TLS with it, no caller is admitted without a key; a
+//! removed member is never admitted again.
 
 use super::hello::{Identity, Refusal, same_incarnation};
 use super::introduction::Introduction;
 use crate::raft::{Incarnation, MemberId};
 use std::collections::BTreeMap;
 
-/// The members as this one knows them.
+/// The membership as this member knows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Known {
     pub members: BTreeMap<MemberId, Incarnation>,
-    /// The log's index of the newest membership that is certain.
+    /// The log index of the newest committed membership.
     pub since: Option<u64>,
 }
 
-/// What a member was told of the others when it joined, by hashes of their keys. It knows them by that until it has the
-/// membership.
+/// The key hashes of the other members, as this member received them when it joined. It uses them to recognise those
+/// members until it has the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Acquaintances(pub Vec<u128>);
 
-/// Who calls.
+/// The member that is calling.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) says: Identity,
-    /// The hash of the key that it has shown; `None` without TLS.
+    /// The hash of the key that the caller presented, or `None` without TLS.
     pub(super) key: Option<u128>,
     pub(super) introduction: Introduction,
 }

@@ -1,4 +1,4 @@
-//! What travels in gRPC messages: bytes that are nothing else, and the calls of an exchange.
+//! The gRPC message encodings: raw bytes, and the calls and responses of an exchange.
 
 use crate::model::limits;
 use crate::telemetry::peers::PeerMetrics;
@@ -10,7 +10,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 pub(super) trait Message: Sized + Send + Sync + 'static {
     fn write(self, buffer: &mut EncodeBuf<'_>);
-    /// Of all that is left; `None` if it is no such message.
+    /// Decodes the rest of the buffer. Returns `None` if it is not a valid message of this type.
     fn read(buffer: &mut DecodeBuf<'_>) -> Option<Self>;
 }
 
@@ -25,7 +25,7 @@ impl Message for Bytes {
     }
 }
 
-/// A call: its number and the ms it may take, in eight bytes each, and what is asked.
+/// A call. It is encoded as its number (8 bytes), its timeout in ms (8 bytes) and the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Call {
     pub(super) number: u64,
@@ -53,7 +53,8 @@ impl Message for Call {
     }
 }
 
-/// The call's number in eight bytes, and in one whether the rest is what was asked for (0) or why it is not (1).
+/// The response to a call. It is encoded as the call's number (8 bytes), a status byte and the payload. Status 0 means
+/// that the payload is the result, and status 1 that it is an error message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) number: u64,
@@ -90,7 +91,7 @@ impl Message for Answer {
     }
 }
 
-/// Sends the one and receives the other, and counts their bytes.
+/// A gRPC codec that encodes `E`, decodes `D`, and counts the bytes of both.
 #[derive(Debug)]
 pub(super) struct Messages<E, D> {
     metrics: PeerMetrics,

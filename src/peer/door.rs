@@ -1,8 +1,8 @@
-//! The receiving side: what arrives at the peer port, checked and handed on.
+//! The server side of the peer port: checks incoming requests and passes them on.
 //!
-//! Before this member belongs to a cluster only meetings are answered. Invariants: a request that
-//! fails the handshake is answered with the reason and reaches nobody; a snapshot whose sender has
-//! fallen silent ends; what is not the peer protocol is told so, and said once in the log.
+//! Until this member belongs to a cluster, only `Meet` requests are answered. Invariants: a request that fails the
+//! handshake is refused with the reason and never reaches a handler; a snapshot stream ends if its sender goes silent;
+//! a request that is not in the peer protocol gets an explanation, and is logged once.
 
 use super::admission::{Acquaintances, Caller, Known};
 use super::codec::{Answer as Answered, Call, Message, Messages};
@@ -28,14 +28,14 @@ use tonic::metadata::MetadataMap;
 use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Request, Response, Status, Streaming};
 
-/// What is asked for at the peer port.
+/// The gRPC methods of the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Entrance {
-    /// Calls between members of one cluster, any number of them over one stream.
+    /// Any number of calls between members of one cluster, multiplexed over one stream.
     Exchange,
     /// Unary requests between members that are not in one cluster yet.
     Meet,
-    /// A stream of requests of one kind.
+    /// A stream of requests on one lane.
     Stream(Lane),
 }
 
@@ -53,13 +53,14 @@ pub(super) const ENTRANCES: [(&str, Entrance); 5] = [
     (SNAPSHOT, Entrance::Stream(Lane::Snapshot)),
 ];
 
-/// How the caller came to the cluster, if it was introduced.
+/// The header that carries the caller's `Introduction`, if it has one.
 pub(super) const INTRODUCTION: &str = "tenure-introduction";
-/// By which key others know who speaks, if TLS has shown another: of the caller, and of who answers a meeting.
+/// The header that names the sender's member key, if that differs from its TLS key. Callers send it, and so do
+/// responses to `Meet`.
 const KEY: &str = "tenure-key";
-/// Said by a member that starts: no reason for concern.
+/// The refusal of a member that is still starting. It is no cause for concern.
 pub(super) const NOT_YET: &str = "the member is not ready for its peers yet";
-/// A snapshot's next piece must arrive within this time.
+/// The next chunk of a snapshot must arrive within this time.
 const SNAPSHOT_IDLE: Duration = Duration::from_secs(20);
 
 pub(super) fn lane_path(lane: Lane) -> &'static str {
@@ -70,14 +71,14 @@ pub(super) fn lane_path(lane: Lane) -> &'static str {
     }
 }
 
-/// Names the key by which other members know this one, if TLS has shown a different key.
+/// Adds the header that names this member's key, if that differs from its TLS key.
 pub(super) fn vouch(vouched: Option<&str>, metadata: &mut MetadataMap) {
     if let Some(vouched) = vouched.and_then(|text| text.parse().ok()) {
         metadata.insert(KEY, vouched);
     }
 }
 
-/// What stands behind the door once this member belongs to a cluster.
+/// Handles admitted requests once this member belongs to a cluster.
 pub trait Answerer: Debug + Send + Sync + 'static {
     fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>>;
     fn answer_stream(
@@ -86,7 +87,7 @@ pub trait Answerer: Debug + Send + Sync + 'static {
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, TransportError>>;
     fn known(&self) -> Known;
-    /// Whether this member leads, and knows that there is no such member.
+    /// Whether this member leads and knows that `id` is not a member.
     fn has_removed(&self, id: MemberId) -> bool;
 }
 
@@ -114,10 +115,11 @@ impl Answerer for Consensus {
     }
 }
 
-/// Answers a meeting: bytes in, bytes out, or why not. The visitor has shown the key of that hash, if it speaks TLS.
+/// Handles a `Meet` request. It gets the request and the hash of the caller's key (`None` without TLS), and returns the
+/// response or the reason for refusing.
 pub type Meeting = Arc<dyn Fn(Bytes, Option<u128>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
-/// A cheap handle on the receiving side.
+/// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
 pub struct Door(Arc<Inner>);
 
@@ -148,13 +150,13 @@ impl Door {
         Self(Arc::new(Inner { inside: OnceLock::new(), meeting, tls, quiet: Quiet::new(clock), metrics }))
     }
 
-    /// From now on peers of this cluster are let in.
+    /// Starts admitting members of this cluster.
     pub fn open(&self, me: Identity, met: Acquaintances, answerer: Arc<dyn Answerer>) {
-        // Opened once, by the node.
+        // The node calls this only once.
         drop(self.0.inside.set(Inside { me, met, answerer }));
     }
 
-    /// Answers one request of the peer port.
+    /// Answers one request on the peer port.
     pub async fn handle<B>(self, request: http::Request<B>) -> http::Response<Body>
     where
         B: codegen::Body<Data = Bytes> + Send + 'static,
@@ -205,14 +207,14 @@ impl Door {
         let caller = Caller { says: hello.from, key, introduction: introduction(request.metadata()) };
         match caller.admit(me.node_id, &answerer.known(), met) {
             Ok(()) => Ok(Admitted { answerer: answerer.clone(), hello: Hello { from: *me, to: hello.from } }),
-            // It learns of its end by this.
+            // This status is how a removed member learns that it was removed.
             Err(refusal) if answerer.has_removed(hello.from.node_id) => Err(Status::permission_denied(refuse(refusal))),
             Err(refusal) => Err(Status::failed_precondition(refuse(refusal))),
         }
     }
 }
 
-/// The hash of the key by which others know who sends this; `None` without TLS.
+/// Returns the hash of the sender's member key, or `None` without TLS.
 fn sender<T>(request: &Request<T>) -> Result<Option<u128>, Refusal> {
     if request.extensions().get::<Unprotected>().is_some() {
         return Err(Refusal("members here speak TLS to each other, by certificates of their authority".to_owned()));
@@ -221,7 +223,8 @@ fn sender<T>(request: &Request<T>) -> Result<Option<u128>, Refusal> {
     Ok(shown.map(|shown| known_as(request.metadata(), shown)))
 }
 
-/// Of who has shown the key of that hash.
+/// Returns the hash of the member key of a peer whose TLS key has the hash `shown`. That is `shown` itself, unless a
+/// valid header names another key.
 pub(super) fn known_as(metadata: &MetadataMap, shown: u128) -> u128 {
     let vouched = metadata.get(KEY).and_then(|text| text.to_str().ok());
     vouched.and_then(|text| known_by(text, shown)).unwrap_or(shown)
@@ -263,7 +266,7 @@ impl StreamingService<Call> for Exchanges {
         Box::pin(async move {
             let admitted = admitted?;
             let answerer = Arc::clone(&admitted.answerer);
-            // A broken request ends the stream with its reason, and so the calls that are still open.
+            // A malformed request ends the stream with an error, which also fails the calls that are still open.
             let answers = request.into_inner().map(move |call| {
                 let answerer = Arc::clone(&answerer);
                 async move { Ok(answer(answerer, call?).await) }
@@ -275,7 +278,7 @@ impl StreamingService<Call> for Exchanges {
     }
 }
 
-/// Nobody waits for it longer than the call says, so neither does this end.
+/// Answers one call, and gives up after its timeout, because the caller has stopped waiting by then.
 async fn answer(answerer: Arc<dyn Answerer>, Call { number, within, request }: Call) -> Answered {
     let outcome = match tokio::time::timeout(within, answerer.answer(request)).await {
         Ok(Ok(answer)) if answer.len() > Answered::OUTCOME_MAX => {
@@ -331,7 +334,7 @@ impl StreamingService<Bytes> for Streams {
     }
 }
 
-/// The requests of a stream; a broken one, and one that is silent for too long, ends.
+/// Yields the requests of a stream. Ends at the first error, or if no request arrives within `idle`.
 fn pieces(requests: Streaming<Bytes>, idle: Option<Duration>) -> BoxStream<'static, Bytes> {
     let next = move |mut requests: Streaming<Bytes>| async move {
         let piece = match idle {

@@ -1,10 +1,10 @@
-//! Many calls over one stream of a connection. A request of HTTP/2 for each would cost several times as much: headers
-//! and trailers both ways, and a task at the other end.
+//! Multiplexes many calls over one stream. One HTTP/2 request per call would cost several times as much: headers and
+//! trailers in both directions, and a task on the server.
 //!
-//! Invariants: an answer finds its call by its number, in whatever order they come; nobody who calls holds anything
-//! that another waits for, polled or not; what was not sent of a call that is given up never is, and one that is told
-//! to be unreachable was not; what was sent occupies the other end no longer than the call was given, and may be
-//! carried out there although it was given up here.
+//! Invariants: responses are matched to calls by number, in any order; a caller never holds anything that another
+//! caller waits for, whether or not it is polled; a call that is cancelled before it is sent is never sent; a call that
+//! fails as unreachable was not sent; a call that was sent occupies the server no longer than its timeout, and may be
+//! executed there even though it was cancelled here.
 
 use super::codec::{Answer, Call};
 use crate::raft::TransportError;
@@ -25,16 +25,16 @@ type Outcome = Result<Bytes, TransportError>;
 
 #[derive(Debug)]
 struct Pending {
-    /// Until it is sent.
+    /// The call, or `None` once it has been sent.
     call: Option<Call>,
     outcome: oneshot::Sender<Outcome>,
 }
 
 #[derive(Debug, Default)]
 struct Calls {
-    /// The number of the newest.
+    /// The number of the newest call.
     last: u64,
-    /// None up to this one is still to be sent.
+    /// All calls up to this number have been sent or cancelled.
     sent: u64,
     pending: BTreeMap<u64, Pending>,
     ended: bool,
@@ -43,7 +43,7 @@ struct Calls {
 #[derive(Debug, Default)]
 struct Shared {
     calls: Mutex<Calls>,
-    /// There is something to send, or will never be again.
+    /// Notified when there is a call to send, or when the exchange has ended.
     wanted: Notify,
 }
 
@@ -65,7 +65,7 @@ impl Calls {
     }
 
     fn answered(&mut self, Answer { number, outcome }: Answer) {
-        // One that has been given up is not there any more, and neither is who waits for it.
+        // A cancelled call is no longer in the map, so its response is dropped.
         if let Some(pending) = self.pending.remove(&number) {
             drop(pending.outcome.send(outcome.map_err(TransportError::Failed)));
         }
@@ -96,21 +96,22 @@ impl Shared {
     }
 }
 
-/// The calling side of a stream. Dropped, it ends the stream.
+/// The client side of an exchange. Dropping it ends the stream.
 #[derive(Debug)]
 pub(super) struct Exchange {
     shared: Arc<Shared>,
     _until_dropped: DropGuard,
 }
 
-/// What takes the answers of the stream. Whoever drops it has ended the stream.
+/// Reads the responses of an exchange. Dropping it ends the stream.
 pub(super) struct Reading {
     shared: Arc<Shared>,
     closed: CancellationToken,
 }
 
 impl Exchange {
-    /// With what the stream is to carry; that begins with `opened`. Ends when `stopping` does.
+    /// Returns the exchange, the stream of calls to send, and the reader of the responses. The stream yields nothing
+    /// until `opened` fires. The exchange ends when `stopping` is cancelled.
     pub(super) fn new(
         stopping: &CancellationToken,
         opened: oneshot::Receiver<()>,
@@ -142,10 +143,10 @@ impl Exchange {
         self.shared.calls.lock().ended
     }
 
-    /// Waits for the answer; given up when dropped.
+    /// Sends a call and waits for its response. Dropping the future cancels the call.
     ///
     /// # Errors
-    /// If there is none in time, the stream ends first, or the other end has none.
+    /// If the call times out, the stream ends first, or the peer responds with an error.
     pub(super) async fn call(&self, request: Bytes, within: Duration) -> Outcome {
         let (outcome, told) = oneshot::channel();
         let Some(number) = self.shared.calls.lock().add(request, within, outcome) else {
@@ -164,7 +165,7 @@ impl Exchange {
     }
 }
 
-/// When dropped.
+/// Removes a pending call when it is dropped.
 struct GivenUp<'a> {
     calls: &'a Mutex<Calls>,
     number: u64,
@@ -177,12 +178,12 @@ impl Drop for GivenUp<'_> {
 }
 
 impl Reading {
-    /// `None` if nobody has the exchange any more.
+    /// Runs `work`, or returns `None` if the exchange is dropped or stopped first.
     pub(super) async fn while_wanted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         self.closed.run_until_cancelled(work).await
     }
 
-    /// Hands each answer to who waits for it, until the stream ends.
+    /// Passes each response to its caller, until the stream ends.
     pub(super) async fn read(
         self,
         answers: impl Stream<Item = Result<Answer, Status>>,
@@ -218,7 +219,7 @@ mod tests {
     type Sent = Pin<Box<dyn Stream<Item = Call> + Send>>;
     type Answers = mpsc::Sender<Result<Answer, Status>>;
 
-    /// An exchange whose other end the test plays.
+    /// Creates an exchange for which the test acts as the server.
     fn exchange() -> (Exchange, Sent, Answers, impl Future<Output = ()>) {
         let (open, opened) = oneshot::channel();
         let (exchange, sent, reading) = Exchange::new(&CancellationToken::new(), opened);
@@ -249,7 +250,7 @@ mod tests {
                 let outcome = if call.number == 3 { Err("no".to_owned()) } else { Ok(call.request) };
                 answers.send(Ok(Answer { number: call.number, outcome })).await.unwrap();
             }
-            // It ends with the exchange.
+            // The stream of calls ends when the exchange is dropped.
             assert!(sent.next().await.is_none());
         };
         let (outcomes, (), ()) = tokio::join!(asking, answering, reading);
@@ -272,7 +273,7 @@ mod tests {
         assert!(poll!(&mut kept).is_pending());
         let call = sent.next().await.unwrap();
         assert_eq!((call.number, call.within), (2, LONG));
-        // Answers to what nobody asked or asks any more.
+        // Responses to a cancelled call and to an unknown call are ignored.
         for number in [1, 7, 2] {
             answers.send(Ok(Answer { number, outcome: Ok(bytes(number)) })).await.unwrap();
         }

@@ -1,27 +1,28 @@
-//! The handshake: what each end says of itself and of the other when a stream opens, and the check.
+//! The peer handshake. When a stream opens, each end states its own identity and the one that it expects of the other
+//! end.
 //!
-//! It travels in one header of every stream, and none outlives the process at either end, nor what the caller was told
-//! of the peer. Invariant: a refusal says which of the facts differs, and what to do about it.
+//! It travels in one header of every stream. No stream outlives the process at either end, or a change in what the
+//! caller knows about the peer. Invariant: a refusal says which fact differs, and what to do about it.
 
 use crate::raft::{Incarnation, MemberId, Peer};
 use std::fmt;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
-/// Raised when members of two releases would misunderstand each other.
+/// The protocol version. Increase it when members of two releases would misunderstand each other.
 const PROTOCOL: u32 = 1;
 const HEADER: &str = "tenure-peer";
 
-/// Who a member says it is: which cluster it belongs to, its number, and which data directory it runs on.
+/// The identity that a member claims: its cluster, its id, and the data directory that it runs on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     pub cluster_id: u64,
     pub node_id: MemberId,
-    /// The number that was drawn with the directory.
+    /// The random number that was chosen when the data directory was created.
     pub incarnation: Incarnation,
 }
 
 impl Identity {
-    /// Whom this member takes `peer` for.
+    /// Returns the identity that this member expects `peer` to have.
     pub(super) fn expected(self, peer: &Peer) -> Self {
         Self { cluster_id: self.cluster_id, node_id: peer.id, incarnation: peer.member.incarnation }
     }
@@ -33,12 +34,12 @@ impl fmt::Display for Identity {
     }
 }
 
-/// Why the two ends do not belong together; said to both.
+/// Why the handshake failed. It is reported at both ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refusal(pub(super) String);
 
 impl Refusal {
-    /// What answers there is not the peer protocol.
+    /// The refusal for an endpoint that does not speak the peer protocol.
     pub(super) fn no_member() -> Self {
         let hint =
             "is one of the addresses a client port, or another program's? Members meet at the address of --listen-peer";
@@ -52,7 +53,7 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Both ends as the caller sees them, or the answering end as it sees itself.
+/// The handshake header: the sender's own identity, and the identity that it expects of the receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Hello {
     pub(super) from: Identity,
@@ -82,7 +83,7 @@ impl Hello {
         Ok(Self { from: identity()?, to: identity()? })
     }
 
-    /// Whether the one who says so means this member.
+    /// Checks that the sender is in the same cluster and means to reach this member.
     pub(super) fn is_for(&self, me: Identity) -> Result<(), Refusal> {
         let Self { from, to } = self;
         if from.cluster_id != me.cluster_id {
@@ -103,7 +104,8 @@ impl Hello {
     }
 }
 
-/// By numbers, for who is not known by a key.
+/// Checks that a member still has the incarnation number that it joined with. Passes if the member is known by a key,
+/// or has not joined yet.
 pub(super) fn same_incarnation(id: MemberId, own: Incarnation, known: Incarnation) -> Result<(), Refusal> {
     if own == known || known.is_expected() || known.key().is_some() || own.is_expected() {
         return Ok(());

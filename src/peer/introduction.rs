@@ -1,28 +1,30 @@
-//! Who vouches for a member that another has not heard of yet: it was away while the newcomer joined, and may be
-//! needed for an election before it has caught up.
+//! Lets a new member prove itself to a member that has not heard of it yet. That member was offline while the new one
+//! joined, and may be needed for an election before it has caught up.
 //!
-//! Each newcomer gets a statement that a member signs, and those by which that member came itself. Invariant: of a
-//! member that was removed, no introduction is good at who knows of the removal.
+//! Each new member gets an endorsement signed by an existing member, plus the endorsements that this member joined
+//! with. Invariant: a removed member's introduction is not accepted by any member that knows of the removal.
 
 use crate::net::tls::{MemberKey, PublicKey, Signature, TlsError};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::fmt;
 
-/// More are forgotten. They stand in a header, in less than half of what that may hold.
+/// The longest chain of endorsements. Older ones are dropped, so that the chain takes less than half of the header size
+/// limit.
 const STATEMENTS_MAX: usize = 48;
 const STATEMENT_BYTES: usize = 32 + 8 + 64;
 
-/// A member's word for a key.
+/// One member's signed endorsement of another member's key.
 #[derive(Clone, PartialEq, Eq)]
 struct Statement {
     by: PublicKey,
-    /// The log's index at which the membership had the newcomer.
+    /// The log index of a membership that includes the new member.
     at: u64,
     signature: Signature,
 }
 
-/// The newest statement is for who shows it, the next for who signed it, and so on.
+/// A chain of endorsements, newest first. The first vouches for the member that presents it, and each later one for the
+/// signer of the previous one.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Introduction(Vec<Statement>);
 
@@ -31,10 +33,11 @@ fn said(cluster_id: u64, key: u128, at: u64) -> Vec<u8> {
 }
 
 impl Introduction {
-    /// By a member that came by `own`, for who has the key of that hash.
+    /// Creates the introduction for the member whose key has the hash `key`: a new endorsement by `signer`, followed by
+    /// the signer's own introduction, `own`.
     ///
     /// # Errors
-    /// The statement cannot be signed.
+    /// If the endorsement cannot be signed.
     pub fn by(signer: &MemberKey, own: &Self, cluster_id: u64, key: u128, at: u64) -> Result<Self, TlsError> {
         let newest = Statement { by: signer.public(), at, signature: signer.sign(&said(cluster_id, key, at))? };
         Ok(Self(std::iter::once(newest).chain(own.0.iter().cloned()).take(STATEMENTS_MAX).collect()))
@@ -45,7 +48,8 @@ impl Introduction {
         self.0.is_empty()
     }
 
-    /// Whether it leads from this key to one that is known, and is newer than what is known.
+    /// Whether this is a valid chain from `key` to a key that `knows` accepts. Its first endorsement must also be newer
+    /// than the membership at log index `since`.
     pub(super) fn leads(&self, cluster_id: u64, key: u128, since: Option<u64>, knows: impl Fn(u128) -> bool) -> bool {
         if self.0.first().is_none_or(|newest| since.is_some_and(|since| newest.at <= since)) {
             return false;

@@ -1,7 +1,7 @@
-//! One peer's three connections, dialled when they are needed and again when they are lost.
+//! The three connections to a peer. Each is dialled on first use, and again after it is lost.
 //!
-//! Invariants: after a failed attempt the next waits, longer each time and with jitter, so that a
-//! dead peer costs little; a request that meets such a pause fails at once and was never sent.
+//! Invariants: failed attempts back off exponentially and with jitter, so that a dead peer costs little; a request made
+//! during the backoff fails at once and is never sent.
 
 use crate::env::{Clock, Entropy};
 use crate::net::{HyperWire, Patience, Security, root_cause};
@@ -18,22 +18,22 @@ use tonic::transport::{Channel, Endpoint};
 
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// What may be under way to a peer and not taken: of one stream, and of one connection.
+/// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
-/// How connections are made and watched.
+/// The settings for opening connections and for checking that they are alive.
 #[derive(Debug, Clone)]
 pub(super) struct Care {
     pub(super) security: Security,
     pub(super) patience: Patience,
-    /// An idle or busy connection is asked this often whether the peer lives…
+    /// How often to ping the peer, whether the connection is idle or busy.
     pub(super) ping_interval: Duration,
-    /// … and given up if it has not answered in this time.
+    /// The connection is closed if a ping is not answered within this time.
     pub(super) ping_timeout: Duration,
 }
 
-/// The connection could not be made: whatever was to be sent over it was not.
+/// The connection could not be opened, so nothing was sent.
 #[derive(Debug)]
 pub(super) struct NotConnected(String);
 
@@ -45,7 +45,7 @@ impl fmt::Display for NotConnected {
 
 impl std::error::Error for NotConnected {}
 
-/// When the next attempt is allowed.
+/// The backoff state: when the next connection attempt is allowed.
 #[derive(Debug, Default)]
 struct Attempts {
     failed: u32,
@@ -84,7 +84,7 @@ impl Dialler {
         let mut attempts = self.attempts.lock();
         let pause = PAUSE_MIN.saturating_mul(1 << attempts.failed.min(10)).min(PAUSE_MAX);
         attempts.failed = attempts.failed.saturating_add(1);
-        // Between half of the pause and all of it, so that members do not dial in step.
+        // Wait between half and all of the pause, so that members do not dial in lockstep.
         let jitter = pause / 2 * u32::try_from(self.entropy.next_u64() % 1000).unwrap_or(0) / 1000;
         attempts.not_before = self.clock.monotonic() + pause / 2 + jitter;
         NotConnected(format!("{}: {}", self.authority, root_cause(error)))
@@ -105,7 +105,7 @@ impl Service<Uri> for Dialler {
     }
 }
 
-/// A connection to `url`, made when it is first used.
+/// Returns a channel to `url` that connects on first use.
 pub(super) fn channel(
     url: &str,
     care: Care,
@@ -118,7 +118,8 @@ pub(super) fn channel(
     Ok(endpoint.connect_with_connector_lazy(Dialler { authority, care, clock, entropy, attempts: Arc::default() }))
 }
 
-/// Where a peer URL leads. Its scheme says nothing: how members speak to each other follows from what they know.
+/// Returns the host and port of a peer URL. The scheme is ignored: whether members use TLS depends on what they know of
+/// each other.
 pub(super) fn authority(url: &str) -> Result<String, String> {
     let uri: Uri = url.parse().map_err(|error| format!("peer URL {url:?}: {error}"))?;
     match uri.authority().filter(|authority| authority.port().is_some()) {
@@ -137,7 +138,7 @@ pub(super) fn endpoint(authority: &str, care: &Care) -> Result<Endpoint, String>
         .keep_alive_while_idle(true))
 }
 
-/// Whether the request behind `error` certainly never left this member.
+/// Returns the connection error if `error` proves that the request never left this member.
 pub(super) fn never_sent(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     let mut source = Some(error);
     while let Some(error) = source {

@@ -1,10 +1,9 @@
-//! Member to member (rank 5): opaque bytes over gRPC streams, three connections to each peer so that
-//! neither a bulk append nor a snapshot delays a heartbeat.
+//! The transport between members (rank 5). It carries opaque bytes over gRPC streams, with three connections to each
+//! peer, so that neither a large append nor a snapshot delays a heartbeat.
 //!
-//! Invariants: nothing is answered before both ends have shown that they belong to one cluster and
-//! are who the other takes them for; what is told apart as "never sent" was never sent; a peer that
-//! cannot be reached is tried again with growing, jittered pauses. It must not know what the bytes
-//! mean, nor who is asked.
+//! Invariants: no request is answered until both ends have shown that they belong to one cluster and have the identity
+//! that the other expects; a request reported as "never sent" was never sent; an unreachable peer is retried with
+//! growing, jittered pauses. It must not know what the bytes mean, or what handles them.
 
 mod admission;
 mod codec;

@@ -1,4 +1,4 @@
-//! Both sides over real sockets, with an answerer that notes what reaches it.
+//! Tests of client and server over real sockets, with a handler that counts the requests that reach it.
 
 use super::door::{ENTRANCES, Entrance};
 use super::*;
@@ -28,7 +28,7 @@ pub(super) fn key() -> MemberKey {
     MemberKey::from_pem(&MemberKey::make().unwrap()).unwrap()
 }
 
-/// Answers with what it is asked; `hang` is never answered.
+/// Echoes each request, except that `hang` is never answered and `fail` returns an error.
 #[derive(Debug, Default)]
 struct Echo {
     known: Known,
@@ -54,7 +54,7 @@ impl Answerer for Echo {
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, TransportError>> {
         self.asked.fetch_add(1, Ordering::SeqCst);
-        /// Tells when the requests are given up.
+        /// Notifies the test when the request stream is dropped.
         struct Told(Arc<Notify>);
         impl Drop for Told {
             fn drop(&mut self) {
@@ -130,7 +130,7 @@ impl There {
         there
     }
 
-    /// The member there, as N1 knows it.
+    /// Returns this server as N1 knows it.
     fn peer(&self) -> Peer {
         let member =
             Member { name: "n2".into(), peer_url: self.url.clone(), incarnation: N2.incarnation, ..Member::default() };
@@ -180,7 +180,7 @@ async fn calls_and_streams_carry_bytes_in_order() {
         let large = Bytes::from(vec![7; 3 << 20]);
         let pieces = vec![Bytes::from_static(b"one"), large.clone(), Bytes::new(), Bytes::from_static(b"last")];
         let answers = transport.stream(there.peer(), lane, stream::iter(pieces.clone()).boxed(), LONG).await.unwrap();
-        // They end by themselves, with the requests.
+        // The responses end when the requests do.
         let answers: Vec<Bytes> = answers.map(Result::unwrap).collect().await;
         assert!(answers == pieces);
     }
@@ -240,7 +240,7 @@ async fn failures_and_bytes_are_counted() {
     let peer = there.peer();
     let call = |what: &'static str| transport.call(peer.clone(), Lane::Control, Bytes::from(what), LONG);
     call("hello").await.unwrap();
-    // Each has a head: of a call 16 bytes, of an answer 9.
+    // A call has a 16-byte header, and a response a 9-byte header.
     assert_eq!((metrics.sent_bytes.get(), metrics.received_bytes.get(), calls.failures.get()), (21, 14, 0));
     call("fail").await.unwrap_err();
     assert_eq!(calls.failures.get(), 1);
@@ -283,14 +283,14 @@ async fn a_member_that_comes_back_is_called_over_a_new_stream() {
     let there = There::start_at(address).await;
     there.door.open(N2, Acquaintances::default(), there.echo.clone());
     let back = async {
-        // Connections that fail are paused for.
+        // Calls fail until the reconnect backoff has passed.
         while call("hello").await.is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     tokio::time::timeout(LONG, back).await.unwrap();
     assert_eq!(there.asked(), 1);
-    // At the end what is open is told, and the tasks are gone.
+    // At shutdown, open calls fail and the tasks stop.
     let (in_flight, ()) = tokio::join!(call("hang"), async {
         while there.asked() < 2 {
             tokio::task::yield_now().await;
@@ -301,7 +301,7 @@ async fn a_member_that_comes_back_is_called_over_a_new_stream() {
     there.stop().await;
 }
 
-/// A client that reads nothing keeps a request's future from being polled, with whatever it holds.
+/// If a client reads nothing, its request's future is not polled and keeps whatever it holds.
 #[tokio::test]
 async fn a_caller_that_is_not_polled_is_in_nobody_s_way() {
     let there = There::opened().await;
@@ -368,8 +368,7 @@ async fn members_meet_before_they_have_a_cluster() {
     there.stop().await;
 }
 
-/// What a connection of the peer port gets that does not keep to the protocol costs it its request, and nobody else
-/// anything.
+/// A connection that violates the peer protocol fails its own request and affects no other.
 #[tokio::test]
 async fn garbage_and_messages_that_are_too_long_end_a_request_and_nothing_else() {
     use tonic::body::Body;
@@ -388,14 +387,14 @@ async fn garbage_and_messages_that_are_too_long_end_a_request_and_nothing_else()
         let answer = tokio::time::timeout(LONG, raw.call(request)).await.expect("it is answered").unwrap();
         answer.headers().get("grpc-status").map(|status| status.to_str().unwrap().to_owned())
     };
-    // A frame of two gigabytes, a flag that there is not, and a frame that breaks off.
+    // A frame of two gigabytes, an unknown flag, and a truncated frame.
     for body in ["\0\x7f\x7f\x7f\x7fx", "\x07\0\0\0\x01x", "\0\0\0\x01\0x"] {
         let status = refused(door::MEET, body).await;
         assert!(status.as_deref().is_some_and(|status| status != "0"), "{body:?}: {status:?}");
         refused(door::EXCHANGE, body).await;
         refused(door::lane_path(Lane::Append), body).await;
     }
-    // Calls that break off in their number and in their time.
+    // Calls that are truncated in their number or in their timeout.
     for body in ["\0\0\0\0\x01x", "\0\0\0\0\x08number 1", "\0\0\0\0\x09number 1x"] {
         refused(door::EXCHANGE, body).await;
     }
@@ -441,15 +440,15 @@ async fn a_port_that_is_not_a_member_s_is_told_apart() {
     assert!(tasks.stop(LONG).await);
 }
 
-/// Who comes to a member that others know by its key.
+/// The kinds of caller, for a member that the others know by its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Comes {
     Member,
-    /// It has joined while this member was away.
+    /// A member that joined while this one was offline.
     Introduced,
-    /// With what a client or anybody has: a key of its own, and the number of a member.
+    /// A caller with only what any client could have: its own key and a member id.
     Stranger,
-    /// With a member's number and data directory, but another key.
+    /// A caller with a member's id and data directory, but a different key.
     Impostor,
     WithoutTls,
     OfAnotherCluster,
@@ -503,7 +502,7 @@ async fn who_is_let_in_where() {
         for (_, entrance) in ENTRANCES {
             let hello = Bytes::from_static(b"hello");
             let outcome = match entrance {
-                // Whom a cluster takes in is decided by who answers there.
+                // For `Meet`, the handler decides whether the caller may join.
                 Entrance::Meet => continue,
                 Entrance::Exchange => transport.call(peer.clone(), Lane::Control, hello, LONG).await.map(drop),
                 Entrance::Stream(lane) => {
@@ -522,7 +521,7 @@ async fn who_is_let_in_where() {
     there.stop().await;
 }
 
-/// With certificates of an authority, which clients may have, too.
+/// Members use certificates from a CA, which may issue certificates to clients too.
 #[tokio::test]
 async fn a_certificate_alone_makes_no_member() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
-//! `raft::Transport` over gRPC: a stream is one of HTTP/2's, with its own flow control, deadline and end, and the calls
-//! of a lane share another (`exchange`).
+//! Implements `raft::Transport` over gRPC. Each Raft stream is an HTTP/2 stream with its own flow control, deadline and
+//! end. The calls of a lane share one more stream (`exchange`).
 //!
-//! Invariants: at most one set of connections per peer; a refused handshake is logged once, not at
-//! every try; dropping the answers of a stream ends its requests too.
+//! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
+//! attempt; dropping a stream's responses ends its requests too.
 
 use super::codec::{Call, Message, Messages};
 use super::door::{EXCHANGE, INTRODUCTION, NOT_YET, lane_path, vouch};
@@ -33,14 +33,15 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
-/// A stream of appends, of a snapshot or of calls opens within this time, whatever its requests are given.
+/// The time allowed for opening a stream of appends, snapshot chunks or calls, even if its requests have a shorter
+/// timeout.
 const OPEN_MIN: Duration = Duration::from_secs(2);
-/// Connections of a peer that was not called for this long are let go when another is met.
+/// Connections to a peer that has been unused for this long are dropped when another peer's are created.
 const FORGET: Duration = Duration::from_secs(60);
-/// What is left of calls gets, at the end.
+/// How long shutdown waits for the tasks that serve calls.
 const STOP: Duration = Duration::from_secs(1);
 
-/// How this member speaks to others, and on which scale of time.
+/// The settings for connections to other members. The timeouts scale with `election_max`.
 #[derive(Debug, Clone)]
 pub struct Settings {
     pub tls: MemberTls,
@@ -66,20 +67,20 @@ impl Settings {
     }
 }
 
-/// The calling side of the peer protocol. Cheap to clone.
+/// The client side of the peer protocol. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct PeerTransport(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     me: OnceLock<(Identity, Introduction)>,
-    /// A leader has said that this member was removed.
+    /// Whether a leader has reported that this member was removed.
     removed: Arc<AtomicBool>,
     settings: Settings,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
-    /// Those who open the streams of calls and read the answers. Not the node's own: calls go on while it hands the
-    /// lead over.
+    /// The tasks that open the call streams and read their responses. They are separate from the node's tasks, because
+    /// calls must keep working while the node transfers leadership.
     tasks: TaskSet,
     peers: Mutex<BTreeMap<MemberId, Arc<Connections>>>,
 }
@@ -90,7 +91,7 @@ struct Connections {
     peer: Peer,
     hello: MetadataValue<Ascii>,
     introduction: Option<MetadataValue<Ascii>>,
-    /// `None`: without TLS.
+    /// The TLS configuration for calls to this peer, or `None` without TLS.
     calling: Option<Calling>,
     append: Line,
     control: Line,
@@ -99,19 +100,19 @@ struct Connections {
     removed: Arc<AtomicBool>,
     metrics: PeerMetrics,
     calls: PeerCalls,
-    /// What was last said of it in the log.
+    /// The last problem with this peer that was logged.
     trouble: Mutex<Option<Trouble>>,
 }
 
-/// One of the connections.
+/// The connection for one lane.
 #[derive(Debug)]
 struct Line {
     channel: Channel,
-    /// The calls' stream, open or being opened.
+    /// The stream for this lane's calls, which is open or being opened.
     exchange: Mutex<Option<Arc<Exchange>>>,
 }
 
-/// Why a peer is not talked to.
+/// Why calls to a peer fail.
 #[derive(Debug, PartialEq, Eq)]
 enum Trouble {
     Unreachable,
@@ -133,12 +134,12 @@ impl PeerTransport {
         }))
     }
 
-    /// Ends what is left of calls.
+    /// Stops the tasks that serve calls, which fails any open calls.
     pub async fn end(&self) {
         self.0.tasks.stop(STOP).await;
     }
 
-    /// Says who this member is, and how it came to its cluster. Before that, nobody is reachable.
+    /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
     pub fn identify(&self, me: Identity, introduction: Introduction) {
         self.0.me.get_or_init(|| (me, introduction));
     }
@@ -158,7 +159,7 @@ impl Inner {
             *known.used.lock() = now;
             return Ok(known.clone());
         }
-        // Who is not known by a key may be of a release that has none.
+        // A peer that is not known by a key may run a release that has no keys.
         let key = peer.member.incarnation.key();
         let calling = (key.is_some() || self.settings.tls.is_by_authority).then(|| self.settings.tls.calling(key));
         let calling = calling.transpose().map_err(|error| TransportError::Unreachable(error.to_string()))?;
@@ -199,7 +200,7 @@ impl Connections {
         }
     }
 
-    /// Opens a stream with a peer that is who it is taken for.
+    /// Opens a stream and checks that the peer has the expected identity.
     async fn open<E: Message, D: Message>(
         &self,
         line: &Line,
@@ -222,8 +223,8 @@ impl Connections {
         Ok(answers.into_inner())
     }
 
-    /// The stream of a lane's calls, opened if there is none. A task opens it, since whoever asks may not be polled
-    /// any more while others wait for the same.
+    /// Returns the stream for a lane's calls, and opens one if there is none. A separate task opens it, because the
+    /// first caller may stop being polled while others wait for the same stream.
     fn exchange(self: &Arc<Self>, lane: Lane, tasks: &TaskSet) -> Arc<Exchange> {
         let mut known = self.line(lane).exchange.lock();
         if let Some(open) = known.as_ref().filter(|open| !open.has_ended()) {
@@ -243,7 +244,7 @@ impl Connections {
                 Some(Err(_)) => return reading.end("no answer in time"),
                 None => return,
             };
-            // They are gone when nobody calls any more, which ends the stream.
+            // Don't keep the connections alive. They are dropped once they are unused, which ends the stream.
             let url = connections.peer.member.peer_url.clone();
             drop(connections);
             open.send(()).ok();
@@ -265,7 +266,8 @@ impl Connections {
         self.counted(self.exchange(lane, tasks).call(request, within).await)
     }
 
-    /// Of what is sent to the peer. Opening the stream of the calls is not: each call that it fails is.
+    /// Counts a failed request in the peer's metrics. A failure to open the call stream is not counted itself, only
+    /// each call that it fails.
     fn counted<T>(&self, outcome: Result<T, TransportError>) -> Result<T, TransportError> {
         if outcome.is_err() {
             self.calls.failures.inc();
@@ -273,7 +275,7 @@ impl Connections {
         outcome
     }
 
-    /// The peer's own word on who it is.
+    /// Checks the identity that the peer states in its response.
     fn check(&self, metadata: &MetadataMap) -> Result<(), TransportError> {
         let answered = Hello::read(metadata).and_then(|hello| {
             hello.is_for(self.me)?;
@@ -296,7 +298,7 @@ impl Connections {
         TransportError::Unreachable(why)
     }
 
-    /// Says what is new, and not at every try.
+    /// Logs a problem with the peer, unless it is the same as the last one.
     fn note(&self, trouble: Trouble, why: &str) {
         let mut last = self.trouble.lock();
         if last.as_ref() == Some(&trouble) {
@@ -313,19 +315,19 @@ impl Connections {
     }
 
     fn failed(&self, status: &Status) -> TransportError {
-        // The peer's door says so before it hands anything on.
+        // The peer returns these refusals before it passes the request on, so the request had no effect.
         if status.code() == Code::FailedPrecondition && status.message() == NOT_YET {
             return TransportError::Unreachable(NOT_YET.to_owned());
         }
         if status.code() == Code::FailedPrecondition {
             return self.refused(Refusal(status.message().to_owned()));
         }
-        // Only a leader says so, and who that is its key tells.
+        // Only a leader reports a removal. Trust the report only if the peer is authenticated by its key.
         if status.code() == Code::PermissionDenied && self.peer.member.incarnation.key().is_some() {
             self.removed.store(true, Ordering::Relaxed);
             return self.refused(Refusal(status.message().to_owned()));
         }
-        // A port that speaks HTTP/2 and something else, such as a client port.
+        // The port speaks HTTP/2 but not the peer protocol. It may be a client port.
         if status.code() == Code::Unimplemented {
             return self.refused(Refusal::no_member());
         }
@@ -344,7 +346,7 @@ impl Connections {
     }
 }
 
-/// What a status says, or what it comes from.
+/// Returns the root cause of a status, or its message if it has none.
 pub(super) fn told(status: &Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root_cause)
 }
@@ -374,7 +376,7 @@ impl Transport for PeerTransport {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
         let connections = self.0.connections(&peer);
         let timeout = if lane == Lane::Control { timeout } else { timeout.max(OPEN_MIN) };
-        // HTTP/2 would go on sending requests whose answers nobody takes.
+        // Otherwise HTTP/2 would keep sending requests after the responses are dropped.
         let given_up = CancellationToken::new();
         let requests = requests.take_until(given_up.clone().cancelled_owned()).boxed();
         let given_up = given_up.drop_guard();

@@ -1,4 +1,4 @@
-//! Questions to a member that need not be of this cluster: how clusters are formed and joined.
+//! Requests to a member that need not belong to this cluster. They are used to form and join clusters.
 
 use super::codec::Messages;
 use super::door::{MEET, known_as, vouch};
@@ -20,12 +20,12 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
-/// A connection of its own.
+/// A dedicated connection for `Meet` requests to one member.
 #[derive(Debug)]
 pub struct Visit {
     url: String,
-    /// The hash of the key that TLS has shown; none by a member of a release without it. With certificates of an
-    /// authority, the member is known by another key, which comes with its answer.
+    /// The hash of the peer's TLS key, or `None` if its release has no TLS. With CA certificates, the peer's member key
+    /// is a different one and comes with its response.
     pub key: Option<u128>,
     calling: Calling,
     channel: Channel,
@@ -33,10 +33,11 @@ pub struct Visit {
 }
 
 impl Visit {
-    /// Whoever answers at `url` is who is visited; `may_be_plain`: also without TLS.
+    /// Connects to whichever member answers at `url`. With `may_be_plain`, it falls back to plaintext if the peer does
+    /// not speak TLS.
     ///
     /// # Errors
-    /// Why there is no connection, for people.
+    /// A message for the user that says why the connection failed.
     pub async fn begin(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, String> {
         let authority = authority(url)?;
         let patience = settings.patience();
@@ -52,10 +53,10 @@ impl Visit {
         Ok(Self { url: url.to_owned(), key, calling, channel, metrics: settings.metrics.clone() })
     }
 
-    /// The answer, and the hash of the key by which others know who gives it.
+    /// Sends a request. Returns the response and the hash of the responder's member key.
     ///
     /// # Errors
-    /// Why there is no answer, for people.
+    /// A message for the user that says why there is no response.
     pub async fn ask(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), String> {
         let mut grpc = Grpc::new(self.channel.clone());
         let exchange = async {
@@ -76,7 +77,8 @@ impl Visit {
         tokio::time::timeout(within, exchange).await.unwrap_or_else(|_| late())
     }
 
-    /// A refusal of certificates comes after the handshake, and only its name is left of it.
+    /// Adds a hint if the peer rejected our certificate. That happens after the TLS handshake, and only the alert's
+    /// name is left in the error.
     fn failed(&self, why: String) -> String {
         let is_refused = why.contains("alert");
         let hint = if is_refused { "; are --peer-tls-cert and --peer-tls-ca those of its cluster?" } else { "" };
@@ -84,7 +86,7 @@ impl Visit {
     }
 }
 
-/// A channel that has this connection and no other.
+/// Returns a channel that uses this one connection and never reconnects.
 fn over(wire: Wire, authority: &str, settings: &Settings) -> Result<Channel, String> {
     let only = Only(Some(HyperWire::new(wire)));
     Ok(endpoint(authority, &settings.care(Security::Plain))?.connect_with_connector_lazy(only))

@@ -1,14 +1,14 @@
-//! Consensus (rank 3), the only home of openraft: the log store and the state machine adapter, the
-//! batcher in front, the read barrier, log time, snapshots' schedule, the comparison of members' states,
-//! the watchdog over the log's disk, and the handle on it all.
+//! Consensus (rank 3), the only module that uses openraft. It contains the log store, the state machine adapter, the
+//! proposal batcher, the read barrier, log time, the snapshot schedule, the comparison of members' states, the disk
+//! watchdog, and the handle to all of these.
 //!
-//! Its parts import one way, each only from those before it (`tests/tidy.rs`): `protocol` and `settings`, `log`, `state`,
-//! `snapshots`, `proposals`, `link`, and `handle` on top.
+//! Each part imports only from those listed before it (`tests/tidy.rs` checks this): `protocol` and `settings`, `log`,
+//! `state`, `snapshots`, `proposals`, `link`, `handle`.
 //!
-//! Invariants: an answered write is durable on a quorum and applied; only what was refused before
-//! the append is called not proposed; state never runs ahead of the log on this disk, and the log is
-//! purged only up to the second-newest verified snapshot. It must not know HTTP, gRPC, sockets, or
-//! what a command means; openraft's types do not leave it.
+//! Invariants: an acknowledged write is durable on a quorum and applied; a proposal is reported as not proposed only if
+//! it was refused before the append; state never runs ahead of the log on this disk; the log is purged only up to the
+//! second-newest verified snapshot. It must not know HTTP, gRPC, sockets, or what a command means, and it does not
+//! expose openraft's types.
 
 mod handle;
 mod link;

@@ -13,7 +13,7 @@ pub(super) fn open(bucket: &str) -> Result<Backend, String> {
     let profile = Profile::load()?;
     let connector = Connector::new("AWS_CA_BUNDLE", profile.get("ca_bundle"))?;
     let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(build_retry());
-    // Not every store has the bulk call, and it hides which objects are under retention.
+    // Not every store supports bulk delete, and it hides which objects are under retention.
     builder = builder.with_config(Key::DisableBulkDelete, "true").with_http_connector(connector.clone());
     let region =
         read_setting(&builder, Key::Region).or_else(|| profile.get("region")).unwrap_or_else(|| "us-east-1".to_owned());
@@ -21,7 +21,7 @@ pub(super) fn open(bucket: &str) -> Result<Backend, String> {
         .or_else(|| read_setting(&builder, Key::Endpoint))
         .or_else(|| profile.get("endpoint_url"));
     let endpoint = own_endpoint.clone().unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-    // The library would take an empty variable for an endpoint.
+    // The library would treat an empty variable as an endpoint.
     let has_variable = [Key::S3Endpoint, Key::Endpoint].iter().any(|key| builder.get_config_value(key).is_some());
     if own_endpoint.is_some() || has_variable {
         builder = builder.with_config(Key::S3Endpoint, &endpoint);
@@ -51,7 +51,8 @@ fn read_setting(builder: &AmazonS3Builder, key: Key) -> Option<String> {
     builder.get_config_value(&key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-/// The library itself handles web identities, most containers and the machine's role.
+/// Adds the credential sources that the library lacks. It handles web identities, most containers and the machine's
+/// role itself.
 fn add_credentials(
     mut builder: AmazonS3Builder,
     profile: &Profile,
@@ -161,7 +162,7 @@ impl Profile {
         Self { name: name.to_owned(), settings }
     }
 
-    /// A setting for S3 wins over the general one.
+    /// Returns a setting. An S3-specific value overrides the general one.
     fn get(&self, key: &str) -> Option<String> {
         self.settings.get(&format!("s3.{key}")).or_else(|| self.settings.get(key)).cloned()
     }
@@ -176,7 +177,7 @@ impl Profile {
     }
 }
 
-/// Amazon's files nest, unlike other INI files: an indented `b = 1` below `a =` is returned as `a.b`.
+/// Parses one section. Unlike other INI files, Amazon's can nest: an indented `b = 1` below `a =` is returned as `a.b`.
 fn parse_section(text: &str, title: &[&str]) -> BTreeMap<String, String> {
     let (mut settings, mut is_inside, mut parent) = (BTreeMap::new(), false, None);
     for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {

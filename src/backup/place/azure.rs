@@ -5,7 +5,7 @@ use super::credentials::check_printable;
 use super::http::{Connector, check_endpoint, read_variable};
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzureBuilder};
 
-/// The names that `az` reads, and the library does not.
+/// The environment variables that `az` reads but the library does not.
 const VARIABLES: [(Key, &str); 3] = [
     (Key::AccountName, "AZURE_STORAGE_ACCOUNT"),
     (Key::AccessKey, "AZURE_STORAGE_KEY"),
@@ -41,7 +41,7 @@ pub(super) fn open(container: &str) -> Result<Backend, String> {
         .or_else(|| Some(format!("https://{}.blob.core.windows.net", account.as_ref()?)));
     if let Some(endpoint) = &endpoint {
         builder = builder.with_allow_http(check_endpoint(endpoint, "AZURE_ALLOW_HTTP")?);
-        // Only a shared key signs the account's name.
+        // Only a shared key signs the account name, so a SAS token works without one.
         if account.is_none() && builder.get_config_value(&Key::SasKey).is_some() {
             builder = builder.with_account("");
         }

@@ -1,4 +1,4 @@
-//! The client of a bucket or directory, and finding out which kind of write it supports.
+//! The client for a bucket or directory. It detects which kind of write the store supports.
 
 use super::{failure, http};
 use bytes::Bytes;
@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The library repeats a request briefly. After that, the caller decides.
+/// The library retries a request only briefly. After that, the caller decides.
 pub(super) fn build_retry() -> RetryConfig {
     RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() }
 }
 
 pub(super) struct Client {
     pub(super) objects: Arc<dyn ObjectStore>,
-    /// `None` for a directory.
+    /// The multipart upload API, or `None` for a directory.
     pub(super) uploads: Option<Arc<dyn MultipartStore>>,
 }
 
@@ -31,7 +31,7 @@ impl Client {
 /// One way to write an object without replacing another.
 pub(super) struct Writer {
     store: Arc<dyn ObjectStore>,
-    /// Whether the store itself refuses to replace an object. Otherwise we look first.
+    /// Whether the store itself refuses to overwrite an object. If not, we check for the object before writing.
     is_conditional: bool,
 }
 
@@ -50,10 +50,11 @@ impl Writer {
 
 pub(super) struct Backend {
     pub(super) client: Client,
-    /// The same bucket with the other choice about checksums. Some stores require them, and some refuse them.
+    /// A client for the same bucket with the opposite checksum setting. Some stores require checksums, and some refuse
+    /// them.
     pub(super) fallback: Option<Client>,
     pub(super) uploads_by_fallback: AtomicBool,
-    /// The way in which the first write succeeded.
+    /// The write method that worked for the first write.
     pub(super) writer: OnceLock<Writer>,
     pub(super) host: Option<String>,
     pub(super) directory: Option<PathBuf>,
@@ -71,7 +72,7 @@ impl Backend {
         }
     }
 
-    /// The first write finds out what the store supports.
+    /// Writes an object unless it exists. The first write detects what the store supports.
     pub(super) async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
         if let Some(writer) = self.writer.get() {
             return writer.write(path, bytes).await;

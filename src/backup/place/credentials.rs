@@ -1,4 +1,4 @@
-//! What the vendors' ways to find credentials share: files, helper programs, token services and renewal.
+//! Helpers that all providers use to find credentials: files, helper programs, token services and renewal.
 
 use super::http::{check_url, find_host};
 use crate::env::{Clock as _, SystemClock};
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(15);
-/// Assumed for credentials that do not say when they expire, so that a changed file is noticed.
+/// The lifetime assumed for credentials without an expiry time, so that a changed file is noticed.
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
 
 pub(super) fn read_file(path: &str) -> Result<String, String> {
@@ -31,7 +31,7 @@ pub(super) fn read_field(json: &Value, name: &str) -> Result<String, String> {
     json[name].as_str().map(str::to_owned).ok_or_else(|| format!("the credentials have no field {name}"))
 }
 
-/// The library panics if a credential does not fit into a header.
+/// Checks that a credential is printable ASCII. The library panics if one is not a valid header value.
 pub(super) fn check_printable(value: String, name: &str) -> Result<String, String> {
     if value.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         Ok(value)
@@ -40,7 +40,7 @@ pub(super) fn check_printable(value: String, name: &str) -> Result<String, Strin
     }
 }
 
-/// Returns what the program printed. `name` stands for it in errors, since arguments may hold secrets.
+/// Runs a program and returns its output. Errors mention only `name`, because the arguments may hold secrets.
 pub(super) async fn run_program(name: &str, program: &str, arguments: &[&str]) -> Result<String, String> {
     let mut command = tokio::process::Command::new(program);
     let running = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();

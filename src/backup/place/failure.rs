@@ -1,4 +1,4 @@
-//! Turns the library's errors into one stable line, and says which are worth another try.
+//! Turns the library's errors into one stable line, and decides which are worth retrying.
 
 use super::http::{Unreachable, find_host};
 use object_store::Error;
@@ -14,7 +14,8 @@ fn find_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(text.split_once(start)?.1.split_once(end)?.0)
 }
 
-/// The library keeps the status private, except in its text. The tests with a bucket fail if that text changes.
+/// Parses the HTTP status from the error's text, because the library exposes it nowhere else. The bucket tests fail if
+/// that text changes.
 fn find_status(error: &Error) -> Option<u16> {
     find_between(&error.to_string(), "non-2xx status code: ", " ")?.parse().ok()
 }
@@ -39,7 +40,8 @@ pub(super) fn is_bucket_missing(error: &Error) -> bool {
     ["NoSuchBucket", "ContainerNotFound"].iter().any(|code| error.to_string().contains(code))
 }
 
-/// Leaves out how long the request took, so that the log can tell a repeated failure from a new one.
+/// Describes an error in one line. Omits the request's duration, so that a repeated failure has the same text and can
+/// be recognised.
 pub(super) fn describe(error: &Error) -> String {
     let text = error.to_string();
     if let Some(unreachable) = list_causes(error).find_map(|cause| cause.downcast_ref::<Unreachable>()) {

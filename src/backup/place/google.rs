@@ -35,7 +35,8 @@ pub(super) fn open(bucket: &str) -> Result<Backend, String> {
     Ok(Backend::new(Client::for_bucket(store), endpoint.as_deref().unwrap_or("https://storage.googleapis.com")))
 }
 
-/// The library itself handles keys of service accounts, logins of users, and the identity of a machine or a GKE pod.
+/// Adds the credential sources that the library lacks. It handles service account keys, user logins, and the identity
+/// of a machine or GKE pod itself.
 fn add_credentials(
     builder: GoogleCloudStorageBuilder,
     connector: &Connector,

@@ -12,11 +12,12 @@ use std::time::Duration;
 use url::Url;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// For a request that moves a part of an image, or joins the parts. Others have the library's limit of 30 s.
+/// The timeout for a request that transfers part of an image or completes an upload. Other requests use the library's
+/// 30 s.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 const LONG_BYTES: usize = 256 << 10;
 
-/// An empty variable counts as unset.
+/// Reads an environment variable. An empty one counts as unset.
 pub(super) fn read_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
@@ -37,14 +38,14 @@ pub(super) struct Connector {
 }
 
 impl Connector {
-    /// `fallback` is the file to trust if the variable is not set.
+    /// Trusts the CA file that `bundle_variable` names, or `fallback` if the variable is not set.
     pub(super) fn new(bundle_variable: &'static str, fallback: Option<String>) -> Result<Self, String> {
         let bundle = read_variable(bundle_variable).or(fallback).map(|file| ClientTls::load_bundle(Path::new(&file)));
         let bundle = bundle.transpose().map_err(|error| format!("{bundle_variable}: {error}"))?;
         Ok(Self { bundle, bundle_variable })
     }
 
-    /// For token services. A local one speaks plain HTTP.
+    /// Builds a client for token services. It allows plain HTTP, which local ones use.
     pub(super) fn build_token_client(&self) -> Result<HttpClient, String> {
         self.connect(&ClientOptions::new().with_allow_http(true)).map_err(|error| error.to_string())
     }
@@ -133,13 +134,13 @@ impl HttpService for Connection {
     }
 }
 
-/// Returns host and port. The rest of a URL may hold a secret.
+/// Returns only the host and port, because the rest of a URL may hold a secret.
 pub(super) fn find_host(url: &str) -> Option<String> {
     let url = Url::parse(url).ok()?;
     Some(url[url::Position::BeforeHost..url::Position::AfterPort].to_owned())
 }
 
-/// The library panics at the first request to a malformed URL.
+/// Checks that a URL is well formed. The library would panic on its first request to a malformed one.
 pub(super) fn check_url(url: &str) -> Result<(), String> {
     let is_web = Url::parse(url).is_ok_and(|url| ["http", "https"].contains(&url.scheme()));
     let is_whole =
@@ -151,7 +152,8 @@ pub(super) fn check_url(url: &str) -> Result<(), String> {
     }
 }
 
-/// Checks an endpoint, and returns whether plain HTTP is allowed. `http://` asks for it, unless `variable` forbids it.
+/// Checks an endpoint, and returns whether plain HTTP is allowed. An `http://` endpoint allows it, unless `variable`
+/// forbids it.
 pub(super) fn check_endpoint(endpoint: &str, variable: &str) -> Result<bool, String> {
     check_url(endpoint)?;
     let is_plain = endpoint.to_ascii_lowercase().starts_with("http://");

@@ -1,7 +1,8 @@
-//! Moves large objects in parts. A part that fails is tried again on its own.
+//! Uploads and downloads large objects in parts. A failed part is retried on its own.
 //!
-//! A bucket bills the parts of an unfinished upload, and the library cannot list such uploads. So an object
-//! `NAME.XXXXXXXX.upload` holds the id while an upload runs, and the next leader aborts the uploads that it finds.
+//! Providers charge for the parts of an unfinished upload, and the library cannot list such uploads. So a marker
+//! object, `NAME.XXXXXXXX.upload`, holds the upload's id while it runs, and the next leader aborts the uploads whose
+//! markers it finds.
 
 use super::Place;
 use super::failure::{is_transient, may_be_unsupported};
@@ -16,18 +17,18 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
 pub(in crate::backup) const MARKER_SUFFIX: &str = ".upload";
-/// The least that S3 takes.
+/// The smallest part that S3 accepts.
 const PART_BYTES_MIN: u64 = 5 << 20;
-/// Stores allow 10,000. The rest is room for what encryption adds.
+/// Stores allow 10,000 parts. The margin leaves room for the overhead of encryption.
 const PARTS_MAX: u64 = 9_000;
 const DOWNLOADS_AHEAD: usize = 3;
-/// With their pauses, they bridge an outage of five minutes.
+/// With the pauses between them, this many attempts outlast a five-minute outage.
 const UPLOAD_TRIES: u32 = 64;
 const DOWNLOAD_TRIES: u32 = 5;
 const PAUSE_STEP: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Hears about each try: the error, or `None` if it succeeded.
+/// A callback for each attempt. It gets the error, or `None` on success.
 pub(in crate::backup) type Observer<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
 
 /// Cuts a stream into parts. All but the last have the same size, as Cloudflare R2 requires.
@@ -66,7 +67,7 @@ impl Parts {
 }
 
 impl Place {
-    /// Writes a large object as it comes, and returns its length. The object appears only when it is whole.
+    /// Uploads a large object as a stream and returns its length. The object appears only once it is complete.
     pub(in crate::backup) async fn upload(
         &self,
         name: &str,
@@ -86,7 +87,7 @@ impl Place {
         Ok(parts.total_bytes)
     }
 
-    /// The library removes its unfinished file if this fails.
+    /// Writes the parts to a file in a directory. If this fails, the library removes the unfinished file.
     async fn write_file(&self, name: &str, parts: &mut Parts) -> Result<(), BackupError> {
         let failed = |error| self.failed(name, &error);
         let mut upload = self.store().put_multipart(&self.path(name)).await.map_err(failed)?;
@@ -142,7 +143,7 @@ impl Place {
     }
 }
 
-/// Counts tries and not time, so that a slow link gets as many as a fast one.
+/// Retries transient errors. The limit is on attempts and not on time, so that a slow link gets as many as a fast one.
 async fn retry<T, F: Future<Output = Result<T, Error>>>(
     tries: u32,
     request: impl Fn() -> F,
@@ -174,7 +175,7 @@ impl Upload<'_> {
         let marker = format!("{}.{:08x}{MARKER_SUFFIX}", self.name, crc32c::crc32c(id.as_bytes()));
         let sent = self.send_parts(&id, &marker, parts).await;
         if sent.is_ok() || self.uploads.abort_multipart(&path, &id).await.is_ok() {
-            // A marker that stays is found and deleted later.
+            // If this fails, the marker is found and deleted later.
             drop(self.place.delete(&marker).await);
         }
         sent
@@ -195,7 +196,7 @@ impl Upload<'_> {
             retry(UPLOAD_TRIES, request, |error| (self.observer)(Some(&self.place.failed(self.name, error)))).await;
         (self.observer)(None);
         answer.map_err(|error| {
-            // Some stores take checksums on small objects, but not on parts. The next upload tries the other way.
+            // Some stores accept checksums on small objects but not on parts. The next upload tries the other setting.
             if may_be_unsupported(&error) {
                 self.place.backend.uploads_by_fallback.store(!self.is_fallback, Ordering::Relaxed);
             }

@@ -1,4 +1,4 @@
-//! Reads the file that `--backup-key-file` names, and recognises keys that must not be taken for a passphrase.
+//! Reads the file that `--backup-key-file` names, and recognises keys that must not be mistaken for a passphrase.
 
 use crate::backup::error::BackupError;
 use age::secrecy::SecretString;
@@ -8,14 +8,15 @@ use std::str::FromStr;
 
 pub(super) enum Key {
     Identity(x25519::Identity),
-    /// `misread` names what the file really is, if its first line is no passphrase. 0.2.0 used such lines as one.
+    /// A passphrase. If the first line is not really one, `misread` says what kind of file it is. 0.2.0 used such lines
+    /// as passphrases.
     Passphrase {
         text: SecretString,
         misread: Option<&'static str>,
     },
 }
 
-/// How the first line begins, and what the file is then.
+/// Prefixes of the first line that identify other kinds of files, each with a description.
 const FOREIGN: &[(&str, &str)] = &[
     ("-----BEGIN OPENSSH", "an SSH private key"),
     ("---- BEGIN SSH2", "an SSH key"),

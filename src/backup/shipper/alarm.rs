@@ -1,14 +1,14 @@
-//! Collects what goes wrong with the backups, and decides when that is an alarm.
+//! Collects backup failures, and decides when they raise an alarm.
 
 use crate::backup::error::BackupError;
 use std::time::Duration;
 
-/// The log may be behind for so long, and a part of an image may fail for so long.
+/// How long the log may lag, or the upload of an image part may keep failing, before it raises an alarm.
 const LATE: Duration = Duration::from_secs(10);
-/// Leaves time for a second try at an image.
+/// How long adding an image may keep failing before it raises an alarm. It leaves time for a second attempt.
 const IMAGE_LATE: Duration = Duration::from_secs(20);
 
-/// The failures of one kind of work, with no success between them.
+/// The consecutive failures of one kind of work.
 #[derive(Default)]
 pub(super) struct Streak(Option<Failures>);
 
@@ -18,7 +18,7 @@ struct Failures {
     error: BackupError,
 }
 
-/// Leaves out the object's name, which changes with each try.
+/// Describes an error without the object's name, which changes with each attempt.
 fn describe_cause(error: &BackupError) -> String {
     match error {
         BackupError::Store { why, .. } => why.clone(),
@@ -27,7 +27,7 @@ fn describe_cause(error: &BackupError) -> String {
 }
 
 impl Streak {
-    /// `None` is a success. A failure is logged unless it repeats the one before.
+    /// Records the result of one attempt. `None` means success. A failure is logged unless it repeats the previous one.
     pub(super) fn note(&mut self, error: Option<&BackupError>, now: Duration) {
         let (before, Some(error)) = (self.0.take(), error) else { return };
         if before.as_ref().is_none_or(|before| describe_cause(&before.error) != describe_cause(error)) {
@@ -36,7 +36,7 @@ impl Streak {
         self.0 = Some(Failures { first: before.map_or(now, |before| before.first), last: now, error: error.clone() });
     }
 
-    /// Sets the cause to name if the work turns out to be late.
+    /// Sets the cause to report if the work turns out to be late.
     pub(super) fn set_likely_cause(&mut self, error: BackupError, now: Duration) {
         self.0 = Some(Failures { first: now, last: now, error });
     }
@@ -48,13 +48,13 @@ impl Streak {
 
 #[derive(Default)]
 pub(super) struct Troubles {
-    /// Since when something is applied and not sent.
+    /// Since when there have been applied entries that are not in the backup.
     pub(super) behind_since: Option<Duration>,
     pub(super) log: Streak,
     pub(super) image: Streak,
     pub(super) part: Streak,
     pub(super) key: Streak,
-    /// What happened to the key object, and until when that is an alarm.
+    /// What happened to the key object, and when the alarm for it ends.
     pub(super) key_event: Option<(String, Duration)>,
     pub(super) weak_key: Option<String>,
 }

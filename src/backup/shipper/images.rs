@@ -1,4 +1,4 @@
-//! Adds a whole image to the backup when one is due, and reads it back.
+//! Adds a full image to the backup when one is due, and reads it back to verify it.
 
 use super::{Shipper, Term};
 use crate::backup::catalog::{Catalog, Image};
@@ -18,12 +18,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// For writing an image to this member's disk.
+/// The timeout for writing an image to this member's disk.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3600);
-/// An image is due once the log after the last is as long as that, and at least this.
+/// A new image is due once the log since the last one is as large as that image, and at least this large.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 const LOOK: Duration = Duration::from_secs(60);
-/// Doubles with each failure, up to `LOOK`.
+/// The first pause after a failure. It doubles with each further one, up to `LOOK`.
 const LOOK_AFTER_FAILURE: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNKS_AHEAD: usize = 8;
@@ -67,7 +67,7 @@ impl Shipper {
         Ok((seal, catalog))
     }
 
-    /// `shipped` is an index that was in the backup before the catalog was listed.
+    /// Whether a new image is due. `shipped` is an index that was in the backup before the catalog was listed.
     fn is_due(&self, catalog: &Catalog, shipped: u64) -> bool {
         let Some(newest) = catalog.find_newest_proved() else { return true };
         let (reached, _) = catalog.reach(newest);
@@ -84,7 +84,8 @@ impl Shipper {
         now_ms.saturating_sub(newest.at_ms) >= every_ms || log_bytes >= newest.bytes.max(LOG_BYTES_MIN)
     }
 
-    /// Returns whether today's key opens the newest image. If so, makes sure that it has its copy of the key object.
+    /// Returns whether the current key decrypts the newest image. If so, makes sure that the image has its copy of the
+    /// key object.
     async fn check_newest_image(&self, seal: &Seal, catalog: &Catalog) -> Result<bool, BackupError> {
         let Some(newest) = catalog.find_newest_proved().filter(|image| image.is_sealed == seal.is_on()) else {
             return Ok(false);
@@ -100,7 +101,7 @@ impl Shipper {
         seal.ensure_key_object(&self.place, &self.name_object(&image.key_name(), false)).await.map(drop)
     }
 
-    /// The state as it is now, sent and read back.
+    /// Takes a snapshot of the current state, uploads it and verifies it.
     async fn add_image(&self, work: &Term, seal: &Seal, catalog: &Catalog) -> Result<(), BackupError> {
         let at = self.consensus.storage().write_snapshot(WRITE_TIMEOUT).await;
         let at = at.map_err(|failure| BackupError::store("writing an image", failure))?;
@@ -145,7 +146,8 @@ impl Shipper {
         cleared.unwrap_or_else(|| Err(io::Error::other("removing files panicked")))
     }
 
-    /// Reads an image back as a restore would; a damaged one is deleted.
+    /// Verifies an image by reading it back as a restore would, and stores the proof. Deletes the image if it is
+    /// damaged.
     async fn prove(
         &self,
         seal: &Seal,
@@ -201,7 +203,7 @@ fn write_closed(raw: RawSnapshot, seal: &Seal, chunks: mpsc::Sender<Result<Bytes
     to.finish()?.flush()
 }
 
-/// Hands on what is written in pieces of some size, and waits for who takes them.
+/// A writer that sends its data to a channel in chunks, and blocks while the channel is full.
 struct Chunked {
     held: Vec<u8>,
     chunks: mpsc::Sender<Result<Bytes, BackupError>>,

@@ -1,6 +1,7 @@
-//! Keeps the place small: aborts abandoned uploads, merges small parts of the log, and deletes what is not needed.
+//! Cleans up the backup: aborts abandoned uploads, merges small log segments, and deletes objects that are no longer
+//! needed.
 //!
-//! A failure here loses nothing, so it raises no alarm. Objects under retention are tried again at each look.
+//! A failure here loses nothing, so it raises no alarm. Deleting objects under retention is retried on each pass.
 
 use super::{Shipper, Term};
 use crate::backup::catalog::{Catalog, Segment};
@@ -13,12 +14,12 @@ use futures_util::future::join_all;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// For each kind of work at one look, so that a backlog does not hold up the next image.
+/// The time limit for each kind of work in one pass, so that a backlog does not delay the next image.
 const TIME_BUDGET: Duration = Duration::from_secs(30);
 const DELETES_AT_ONCE: usize = 16;
 
 impl Shipper {
-    /// Must not run during this member's own upload.
+    /// Aborts abandoned uploads. It must not run during this member's own upload.
     pub(super) async fn abort_uploads(&self, work: &Term, catalog: &Catalog) {
         // There is no such directory before the first image.
         drop(self.place.remove_unfinished_files(&self.name_object("image", false)).await);
@@ -47,7 +48,8 @@ impl Shipper {
         self.clock.monotonic() < begun + TIME_BUDGET && !work.wants_image.load(Ordering::Relaxed)
     }
 
-    /// Starts with the newest parts, which a restore is most likely to need. Returns the parts that were merged.
+    /// Merges runs of small segments, starting with the newest, which a restore is most likely to need. Returns the
+    /// segments that were merged.
     async fn merge_all(&self, work: &Term, seal: &Seal, catalog: &Catalog) -> Vec<Segment> {
         let (begun, mut runs, mut merged) = (self.clock.monotonic(), catalog.list_mergeable(), Vec::new());
         let image_index = catalog.find_newest_proved().map_or(0, |image| image.index);
@@ -81,7 +83,8 @@ impl Shipper {
         self.put_segment(seal, &Segment { first: first.first, term: work.term, bytes: 0, ..last.clone() }, &all).await
     }
 
-    /// Names come oldest first. After a batch that is refused as a whole, the rest is under retention too.
+    /// Deletes objects, which must come oldest first. Stops if a whole batch is refused, because the rest is then under
+    /// retention too.
     async fn delete_all(&self, work: &Term, mut names: impl Iterator<Item = String>) {
         let begun = self.clock.monotonic();
         while self.has_time(work, begun) {

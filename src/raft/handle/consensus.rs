@@ -1,8 +1,8 @@
-//! The handle on one member's consensus: start, propose, read, and the state it is in.
+//! The handle to one member's consensus: it starts Raft, proposes, reads and reports the member's state.
 //!
-//! Start restores the machine from the newest snapshot that verifies, checks that log and snapshot
-//! fit together *before* Raft sees them (it would silently drop log), and then lets Raft apply the
-//! log's committed tail. Invariant: nothing is proposed or read through here before that is done.
+//! Startup restores the state machine from the newest snapshot that verifies. It checks that log and snapshot fit
+//! together *before* Raft sees them, because Raft would silently drop log entries. Raft then applies the committed tail
+//! of the log. Invariant: nothing is proposed or read through this handle until that is done.
 
 use crate::env::{Clock, TaskSet};
 use crate::machine::{self, Machines, Outcome, Reader, Readers};
@@ -42,12 +42,12 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
 
-/// How many of the longest election timeouts a leader may be silent before it is not counted on.
+/// How long a leader may be silent before it is considered lost, in multiples of the longest election timeout.
 const LEADER_SILENCE: u32 = 2;
-/// How long tasks that were told to end may take to.
+/// How long shutdown waits for the batcher and barrier tasks to stop.
 const ENDED: Duration = Duration::from_secs(1);
 
-/// What consensus is built from.
+/// The dependencies of `Consensus::start`.
 pub struct Parts {
     pub wal: Wal,
     pub recovered: Recovered,
@@ -68,7 +68,7 @@ impl fmt::Debug for Parts {
     }
 }
 
-/// Why a member does not start.
+/// Why a member failed to start.
 #[derive(Debug, Error)]
 pub enum StartError {
     #[error(transparent)]
@@ -110,8 +110,10 @@ impl fmt::Debug for Consensus {
 }
 
 impl Consensus {
+    /// Restores the state from the newest snapshot and starts Raft.
+    ///
     /// # Errors
-    /// If log and snapshots cannot be read or do not fit together.
+    /// If the log and snapshots cannot be read or do not fit together.
     pub async fn start(options: Options, parts: Parts) -> Result<Self, StartError> {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
@@ -149,7 +151,7 @@ impl Consensus {
         let raft = tokio::select! {
             biased;
             raft = start_raft() => raft,
-            // A committed entry names a backup that only other members have. They can be asked once Raft runs.
+            // A committed entry needs a backup that only other members have. We can ask them once Raft is running.
             () = snapshots.wait_for_missing_backup() => {
                 log.forget_committed();
                 start_raft().await
@@ -179,7 +181,7 @@ impl Consensus {
         Ok(Self::start_tasks(Arc::new(replica), wal, done, fatal))
     }
 
-    /// Builds the topics around a running Raft and starts their tasks.
+    /// Builds the components (reads, membership and so on) around a running Raft and starts their tasks.
     fn start_tasks(replica: Arc<Replica>, wal: Wal, recovered: watch::Sender<bool>, fatal: Fatal) -> Self {
         let Replica { link, tasks, snapshots, metrics, options, .. } = &*replica;
         let reads = Reads::start(replica.clone());
@@ -209,7 +211,8 @@ impl Consensus {
         Self(Arc::new(inner))
     }
 
-    /// Waits until this member may serve: all that was in its log is committed and applied.
+    /// Waits until this member may serve: everything that was in its log is committed and applied. Returns `false` on
+    /// timeout.
     pub async fn wait_recovered(&self, timeout: Duration) -> bool {
         let mut recovered = self.0.replica.recovered.clone();
         let wait = recovered.wait_for(|recovered| *recovered);
@@ -226,8 +229,8 @@ impl Consensus {
         timeout.saturating_sub(self.0.replica.clock().monotonic().saturating_sub(began))
     }
 
-    /// Proposes a command and waits for its outcome, at most `timeout` from now. Dropping the future
-    /// does not take back what has been proposed.
+    /// Proposes a command and waits up to `timeout` for its outcome. Dropping the future does not withdraw the
+    /// proposal.
     ///
     /// # Errors
     /// `NotProposed` only if Raft has not appended it and never will.
@@ -237,15 +240,15 @@ impl Consensus {
         self.0.replica.batcher.propose(proposal, timeout).await
     }
 
-    /// `read_barrier_in` for `default`.
+    /// Calls `read_barrier_in` for the `default` namespace.
     ///
     /// # Errors
-    /// As there.
+    /// Same as `read_barrier_in`.
     pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Failure> {
         self.read_barrier_in(DEFAULT_ID, timeout).await
     }
 
-    /// After this, the namespace's reader reflects every write that was answered, anywhere, before the call.
+    /// Waits until the namespace's reader reflects every write that any member acknowledged before the call.
     ///
     /// # Errors
     /// If leadership is not confirmed in time.
@@ -255,7 +258,7 @@ impl Consensus {
         self.0.reads.wait_for_namespace(namespace, timeout).await
     }
 
-    /// Reads what is applied here, now and from now on.
+    /// Returns a reader of this member's applied state. It also sees what is applied later.
     #[must_use]
     pub fn reader(&self) -> Reader {
         self.0.replica.link.applier.reader()
@@ -272,14 +275,14 @@ impl Consensus {
         self.0.replica.state()
     }
 
-    /// Silence of the leader after which every member has stood for election.
+    /// The longest election timeout. If the leader is silent for this long, every member has started an election.
     #[must_use]
     pub fn election_max(&self) -> Duration {
         self.0.replica.options.election_max
     }
 
-    /// Hands leadership over, lets the proposals on their way come to their end, then ends Raft and closes the log.
-    /// What a quorum does not settle within an election timeout ends as unknown.
+    /// Transfers leadership, lets in-flight proposals finish, then stops Raft and closes the log. Proposals that a
+    /// quorum does not commit within an election timeout end with an unknown outcome.
     pub async fn shutdown(&self) {
         self.0.leadership.resign().await;
         self.0.replica.batcher.drain(self.0.replica.options.election_max).await;
@@ -354,9 +357,11 @@ impl Consensus {
     }
 }
 
-/// State never runs ahead of the log on disk, so a snapshot beyond the log's end means that the log
-/// has lost entries. A snapshot received from a leader is the exception: it replaces a log that was
-/// behind it, and a crash may come between the two.
+/// Checks that the log and the restored snapshot fit together.
+///
+/// State never runs ahead of the log on disk, so a snapshot beyond the log's end means that the log has lost entries.
+/// The exception is a snapshot received from a leader: it replaces an older log, and a crash may come between the two
+/// steps.
 fn check_fit(log: &LogStore, machine: &Machines, from_leader: bool) -> Result<(), StartError> {
     let snapshot = machine.applied().map(|at| at.index);
     let last = log.last().map(|at| at.index);
@@ -375,7 +380,7 @@ fn check_fit(log: &LogStore, machine: &Machines, from_leader: bool) -> Result<()
 }
 
 async fn report_recovery(link: Arc<Link>, recovered: watch::Sender<bool>) {
-    // An error means that Raft has ended, and then this member never becomes ready.
+    // An error means that Raft has stopped, so this member never becomes ready.
     if link.raft.wait_for_recovery(None).await.is_ok() {
         // Raft counts a long command as applied when it starts, but stale reads must not go back to before it.
         link.applier.all_back().await;

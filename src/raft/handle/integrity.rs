@@ -43,7 +43,7 @@ pub struct Integrity {
 }
 
 impl Integrity {
-    /// What the comparisons have found about this member's state.
+    /// Returns whether this member's state matches the majority's, according to the comparisons so far.
     #[must_use]
     pub fn standing(&self) -> Standing {
         self.replica.link.agreement.standing()
@@ -94,7 +94,7 @@ impl Integrity {
             let member = others.get(&id).cloned();
             async move {
                 match member {
-                    // An unreachable member is told after the next comparison.
+                    // An unreachable member gets its verdict after the next comparison.
                     Some(member) => {
                         drop(link.call::<()>(Peer { id, member }, Lane::Control, &Call::Verdict(verdict), ANSWER).await)
                     }

@@ -1,4 +1,4 @@
-//! Who leads, and handing leadership over: to a named voter, or to the one that is most up to date.
+//! Tracks the current leader, and transfers leadership to a named voter or to the most up-to-date one.
 
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 const ASK_PAUSE: Duration = Duration::from_millis(20);
 /// How many voters `transfer` asks, one after the other.
 const CANDIDATES_MAX: usize = 2;
-/// How many of the longest election timeouts it may take until a leader is known again.
+/// How long to wait for a new leader after a transfer, in multiples of the longest election timeout.
 const SETTLE: u32 = 3;
 /// How often `wait_until_leaderless` looks for a leader within the longest election timeout.
 const LEADERLESS_POLLS: u32 = 8;
@@ -32,17 +32,17 @@ struct NamedLeader {
     name: Arc<str>,
 }
 
-/// Tells who leads, and transfers leadership away from this member.
+/// Reports the current leader, and transfers leadership away from this member.
 #[derive(Debug)]
 pub struct Leadership {
     replica: Arc<Replica>,
     roster: Arc<Roster>,
     leading: watch::Receiver<Option<u64>>,
-    /// Cached, because every answer carries it.
+    /// The leader's name, cached because every response carries it.
     leader_name: Mutex<Option<NamedLeader>>,
-    /// This member declines all further transfers.
+    /// Whether this member declines all further transfers.
     resigned: AtomicBool,
-    /// A leader has transferred to this member since the last `take_offer`.
+    /// Whether a leader has transferred leadership to this member since the last `take_offer`.
     offered: AtomicBool,
 }
 
@@ -51,13 +51,13 @@ impl Leadership {
         Self { replica, roster, leading, leader_name: Mutex::new(None), resigned: false.into(), offered: false.into() }
     }
 
-    /// Follows the term in which this member leads. The value is `None` while it does not lead.
+    /// Watches the term in which this member leads. The value is `None` while it does not lead.
     #[must_use]
     pub fn watch_term(&self) -> watch::Receiver<Option<u64>> {
         self.leading.clone()
     }
 
-    /// The part of `Consensus::state` that every answer carries.
+    /// Returns the term and the leader: the part of `Consensus::state` that every response carries.
     #[must_use]
     pub fn term_and_leader(&self) -> (u64, Option<MemberId>) {
         let (link, server) = (&self.replica.link, self.replica.link.server.borrow_watched());
@@ -113,7 +113,7 @@ impl Leadership {
         !self.resigned.load(Ordering::SeqCst) && self.replica.ensure_ready().is_ok()
     }
 
-    /// As `transfer`, and declines all later transfers to this member.
+    /// Calls `transfer`, and declines all later transfers to this member.
     pub async fn resign(&self) {
         self.resigned.store(true, Ordering::SeqCst);
         self.transfer().await;

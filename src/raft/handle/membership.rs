@@ -23,7 +23,7 @@ use std::time::Duration;
 
 /// The pause before a change that reached no leader is sent again.
 const ASK_PAUSE: Duration = Duration::from_millis(20);
-/// How often a change looks at the members that it waits for.
+/// How often a change polls the state of the members that it is waiting for.
 const POLL: Duration = Duration::from_millis(50);
 const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
@@ -36,7 +36,7 @@ fn settled_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Fa
     }
 }
 
-/// Whether `url` means all of a host's addresses, at the port of `known`.
+/// Whether `url` is a wildcard address (such as `0.0.0.0`) with the same port as `known`.
 fn is_wildcard_for(url: &str, known: &str) -> bool {
     let address = url.split_once("://").and_then(|(_, address)| address.parse::<SocketAddr>().ok());
     address.is_some_and(|address| address.ip().is_unspecified() && known.ends_with(&format!(":{}", address.port())))
@@ -90,7 +90,7 @@ impl Membership {
                 Route::Here { .. } => self.change_as_leader(change.clone(), timeout).await,
                 Route::To(leader) => {
                     let call = Call::Change { change: change.clone(), remaining_ms: millis(timeout) };
-                    // It uses the lane of proposals, on which nothing arrives twice.
+                    // Use the proposal lane, which never delivers a request twice.
                     self.replica.link.call_leader(leader, Lane::Append, &call, timeout).await
                 }
                 Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
@@ -99,10 +99,10 @@ impl Membership {
         retry_until_leader(timeout, ASK_PAUSE, attempt).await
     }
 
-    /// Adds a joining member as a learner. Returns the id that it has from now on.
+    /// Adds a joining member as a learner. Returns the id that it must use from now on.
     ///
     /// # Errors
-    /// As `change`.
+    /// Same as `change`.
     pub async fn add_joining(&self, id: MemberId, member: Member, timeout: Duration) -> Result<MemberId, Failure> {
         self.change(Change::TakeIn { id, member }, timeout).await
     }
@@ -173,7 +173,7 @@ impl Membership {
             true => Member { incarnation: member.incarnation.to_vote(), ..member },
             false => member,
         };
-        // Without `advertise-peer`, a newcomer knows only where it listens. The URL it was added with reaches it.
+        // Without `advertise-peer`, a new member only knows its listen address. Keep the URL it was added with.
         if is_wildcard_for(&member.peer_url, &other.peer_url) {
             member.peer_url.clone_from(&other.peer_url);
         }
@@ -221,7 +221,7 @@ impl Membership {
         let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != id).collect();
         self.ensure_quorum(&rest, force).await?;
         if id == self.replica.link.id {
-            // The next leader makes the change: this one could not see it through.
+            // A leader cannot complete its own removal, so the next leader makes the change.
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
         }
@@ -285,7 +285,7 @@ impl Membership {
                 if state.matched.is_some() && state.in_reach && lag <= max_lag {
                     return Ok(Some(Peer { id, member: state.member.clone() }));
                 }
-                // A leader that has just been elected has heard nobody yet.
+                // A newly elected leader has not heard from any member yet.
                 let unheard = || clock.monotonic().saturating_sub(began);
                 let silence = state.last_contact_ms.map_or_else(unheard, Duration::from_millis);
                 let expected = newcomer && (state.member.incarnation.is_expected() || state.last_contact_ms.is_none());
@@ -325,12 +325,13 @@ impl Membership {
     async fn submit(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
         let membership = || *self.replica.link.server.borrow_watched().membership_config.log_id();
         let before = membership();
-        // A voter that leaves does not stay as a learner.
+        // A removed voter does not stay on as a learner.
         let submitted = self.replica.link.raft.change_membership(change, false).await;
         match submitted {
             Ok(_) => Ok(()),
             Err(RaftError::Fatal(_)) => Err(Failure::Unavailable { why: Why::ShuttingDown, outcome: Outcome::Unknown }),
-            // Voters change in two steps, and the error does not say which it was: the next leader may finish it.
+            // Voters change in two steps, and the error does not say which one failed. The next leader may still finish
+            // the change.
             Err(RaftError::APIError(
                 ClientWriteError::ForwardToLeader(_) | ClientWriteError::PreconditionFailed(_),
             )) if membership() != before => Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
@@ -345,7 +346,7 @@ impl Membership {
         loop {
             tokio::time::sleep(RECONCILE_EVERY).await;
             let found = self.joint_target();
-            // Act only on the second sighting, so that a change that is under way here is left alone.
+            // Act only when it is seen twice in a row, so that a change in progress on this member is left alone.
             if let Some(voters) = found.clone().filter(|_| found == unfinished) {
                 self.finish_joint(voters).await;
             }

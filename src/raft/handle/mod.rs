@@ -1,5 +1,6 @@
-//! The handle on one member's consensus. `replica` is the shared core, each topic is a type of its own on top of it,
-//! `consensus` starts them all, and `peers` passes them the requests of other members.
+//! The handle to one member's consensus. `replica` is the shared core, and each component (reads, membership and so on)
+//! is a separate type on top of it. `consensus` starts them all, and `peers` dispatches other members' requests to
+//! them.
 
 pub(super) mod consensus;
 pub(super) mod integrity;

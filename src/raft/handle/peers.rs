@@ -1,8 +1,8 @@
-//! The receiving side of the peer protocol: bytes of another member in, bytes of the answer out.
+//! The receiving side of the peer protocol: decodes another member's request and encodes the response.
 //!
-//! What a transport received goes in here, after it has checked who sent it. Invariants: a snapshot
-//! is handed to Raft only when it is whole, its digest holds, it is of this cluster, and it fits the
-//! vote it came with and what is committed here (openraft panics on one that does not).
+//! The transport passes requests in after it has authenticated the sender. Invariants: a snapshot is handed to Raft
+//! only if it is complete, matches its digest, belongs to this cluster, and is consistent with the vote it came with
+//! and with what is committed here (openraft panics otherwise).
 
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Failure, Outcome, Why, codec};
@@ -36,10 +36,10 @@ impl Consensus {
 }
 
 impl Responder<'_> {
-    /// Answers one request of a peer's `Transport::call`.
+    /// Answers one request from a peer's `Transport::call`.
     ///
     /// # Errors
-    /// If the request is not understood, or Raft has ended here.
+    /// If the request cannot be decoded, or Raft has stopped on this member.
     pub async fn answer(self, request: Bytes) -> Result<Bytes, TransportError> {
         let (consensus, replica) = (self.0, self.0.replica());
         let call = codec::decode::<Call>("peer's request", &request).map_err(failed)?;
@@ -97,8 +97,8 @@ impl Responder<'_> {
         }
     }
 
-    /// Makes a change in a task of its own. It blocks all other changes, and answers are polled only while the peer
-    /// reads them.
+    /// Runs a membership change in its own task. The change blocks all other changes, and a response future is only
+    /// polled while the peer is reading it.
     async fn change_in_task(self, change: Change, within: Duration) -> Result<MemberId, Failure> {
         let (consensus, (done, outcome)) = (self.0.clone(), oneshot::channel());
         self.0.replica().tasks.spawn_until_stop("change of members", async move {
@@ -121,7 +121,7 @@ impl Responder<'_> {
     }
 
     fn answer_appends(self, requests: BoxStream<'static, Bytes>) -> Answers {
-        // A request that is not understood ends the stream, as a broken connection would.
+        // A request that cannot be decoded ends the stream, as a broken connection would.
         let receiver = self.0.clone();
         let requests = requests
             .map(|request| codec::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
@@ -130,7 +130,7 @@ impl Responder<'_> {
         let consensus = self.0.clone();
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
             let answer = answer.map_err(failed)?;
-            // A conflict is an answer to the leader too; only a sender of an older term is none.
+            // A conflict also counts as contact with the leader. Only a sender with an older term does not.
             if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
                 consensus.replica().link.heard.note();
             }
@@ -139,7 +139,7 @@ impl Responder<'_> {
         answers.boxed()
     }
 
-    /// Answers twice: how much of the file is here already, and then what became of it.
+    /// Receives a snapshot and responds twice: first with the number of bytes already here, then with the result.
     fn answer_snapshot(self, mut requests: BoxStream<'static, Bytes>) -> Answers {
         let (opening, receiving) = (self.0.clone(), self.0.clone());
         let opened = async move {
@@ -206,8 +206,10 @@ impl Responder<'_> {
     }
 }
 
-/// After each write the leader tells what is committed, by an append of nothing, whose answer is the one before again.
-/// It would have Raft do its rounds on the leader for nothing.
+/// Drops each response that equals the previous one.
+///
+/// After each write, the leader announces the commit index with an empty append, which gets the same response again.
+/// Sending it would only make Raft do needless work on the leader.
 fn without_repetitions(answers: Answers) -> Answers {
     let mut last = None;
     let is_new = move |answer: &Result<Bytes, TransportError>| {

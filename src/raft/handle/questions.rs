@@ -16,9 +16,9 @@ use std::time::Duration;
 /// The pause before a question that reached no leader is asked again.
 const ASK_PAUSE: Duration = Duration::from_millis(10);
 
-/// Answers questions of members to their leader, within the time given.
+/// Answers a question that a member sent to the leader, within the given time.
 pub type LeaderHandler = Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
-/// Answers a question of another member at once.
+/// Answers another member's question without waiting.
 pub type MemberHandler = Arc<dyn Fn(Bytes) -> Result<Bytes, Fault> + Send + Sync>;
 
 /// Sends questions to other members, and passes theirs to the registered handlers.

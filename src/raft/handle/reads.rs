@@ -1,4 +1,5 @@
-//! What a read waits for: the read barrier, on the leader or through it, and this member's progress in applying.
+//! What a read waits for: the read barrier (local on the leader, forwarded on a follower) and this member's apply
+//! progress.
 
 use crate::model::{Failure, NamespaceId, Why};
 use crate::raft::handle::replica::Replica;
@@ -12,16 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How many of the longest election timeouts a read barrier waits for a leader.
+/// How long a read barrier waits for a leader, in multiples of the longest election timeout.
 const BARRIER_PATIENCE: u32 = 4;
 
 /// Lets reads wait until they are up to date.
 #[derive(Debug)]
 pub struct Reads {
     replica: Arc<Replica>,
-    /// Used while this member leads, also for the reads of other members.
+    /// The barrier used while this member leads. It also serves other members' reads.
     barrier: Barrier,
-    /// Used while another member leads.
+    /// The barrier used while another member leads.
     remote_barrier: Barrier,
     #[cfg(debug_assertions)]
     lease_until_ms: AtomicU64,
@@ -95,7 +96,7 @@ impl Reads {
         self.barrier.wait(timeout).await
     }
 
-    /// As `read_index`, for a member that reports the latest term it has heard of.
+    /// Like `read_index`, for a follower that reports the latest term it has seen.
     pub(super) async fn read_index_for(&self, asker: Asker, timeout: Duration) -> Result<u64, Failure> {
         self.replica.ensure_ready()?;
         match self.replica.link.read_index_for(asker).await? {
@@ -121,7 +122,7 @@ impl Reads {
         back.map_err(|_| Failure::not_proposed(Why::Timeout))
     }
 
-    /// Follows how far this member has applied the log.
+    /// Watches how far this member has applied the log.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<Progress> {
         self.replica.link.applier.watch()

@@ -1,6 +1,6 @@
-//! What all topics of the handle share: this member's Raft, its snapshots, and whether it can serve.
+//! The core that all components of the handle share: this member's Raft, its snapshots, and whether it can serve.
 //!
-//! It must not know any of the topics.
+//! It must not know any of those components.
 
 use crate::env::{Clock, TaskSet};
 use crate::model::{Failure, Outcome, Why};
@@ -79,7 +79,7 @@ impl Replica {
         self.ending.load(Ordering::SeqCst)
     }
 
-    /// As `ensure_ready`, and also refuses while any divergence is suspected.
+    /// Like `ensure_ready`, but also refuses while any divergence is suspected.
     pub(super) fn ensure_writable(&self) -> Result<(), Failure> {
         self.ensure_ready()?;
         match self.link.agreement.standing().may_write() {
@@ -109,7 +109,8 @@ impl Replica {
         let membership = metrics.membership_config.membership();
         let quorum_acked = quorum_age(&metrics);
         let leads = metrics.state == ServerState::Leader;
-        // A leader counts only while it is heard from, and this member only while a quorum hears from it.
+        // Report another member as leader only while we hear from it, and this member only while a quorum responds to
+        // it.
         let silence = if leads { quorum_acked } else { self.link.heard.age() };
         let leader = metrics.current_leader.filter(|_| silence.is_some_and(|age| age <= self.link.heard.patience));
         State {

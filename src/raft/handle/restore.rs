@@ -30,21 +30,21 @@ use openraft::errors::RaftError;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A backup is sent to a member, checked and loaded there in this time.
+/// The time limit for sending a backup to a member, and for verifying and loading it there.
 const STAGE: Duration = Duration::from_secs(600);
-/// A state that was loaded for trial and not activated in this time is dropped; its file stays.
+/// How long a trial-loaded state is kept if it is not activated. Its file stays after that.
 const PREPARED: Duration = Duration::from_secs(120);
 
 /// A member that does not answer in this time is not sent the backup.
 const REACH: Duration = Duration::from_secs(5);
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// A backup that is staged here.
+/// A backup that is staged on this member.
 #[derive(Debug, Clone, Copy)]
 pub struct Staged {
     pub digest: [u8; 32],
     pub file_bytes: u64,
-    /// Whether authentication is on in it.
+    /// Whether authentication is enabled in the backup.
     pub auth_enabled: bool,
     /// The namespace that it replaces. A backup for the default namespace replaces all of them.
     pub namespace: NamespaceId,
@@ -91,10 +91,10 @@ impl Restores {
         Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
     }
 
-    /// Stages it on the other members. Returns the names of the voters that could not take it.
+    /// Stages the backup on the other members. Returns the names of the voters on which that failed.
     ///
     /// # Errors
-    /// If a member rejects it.
+    /// If a member rejects the backup.
     pub async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
         let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACH).await);
         let sent = self.roster.others().map(|peer| async move {
@@ -115,7 +115,8 @@ impl Restores {
         join_all(sent).await.into_iter().flatten().collect()
     }
 
-    /// A majority is enough, unless a member may run 0.2.0: that release can hang if it restarts without the file.
+    /// Checks that enough voters have staged the backup. A majority is enough, unless a member may run 0.2.0: that
+    /// release can hang if it restarts without the file.
     ///
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
@@ -131,7 +132,7 @@ impl Restores {
         self.unstage_unless_logged(move |staged| *staged == digest).await;
     }
 
-    /// Removes staged files, but none that the log names: a restart, or a member that was away, needs those.
+    /// Removes staged files, except those that the log refers to. A restart, or a member that was offline, needs those.
     async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
         let log = self.replica.link.log.clone();
         // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
@@ -201,7 +202,7 @@ impl Restores {
         }
     }
 
-    /// Asks the other members for files that an entry names and that this member lacks.
+    /// Fetches staged files from other members when a log entry refers to one that this member lacks.
     pub(super) async fn fetch_missing(self: Arc<Self>) {
         let mut wanted = self.replica.snapshots.staging().wanted.subscribe();
         loop {

@@ -1,4 +1,5 @@
-//! Who the members are, how far each has replicated, and what each reports about itself. It changes no membership.
+//! The list of members, how far each has replicated, and what each reports about itself. It never changes the
+//! membership.
 
 use crate::model::{Failure, Why};
 use crate::raft::handle::replica::Replica;
@@ -77,7 +78,7 @@ impl Roster {
         self.replica.link.server.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
     }
 
-    /// Whether `id` is a member. Only a leader that a quorum follows can tell; all others return `None`.
+    /// Whether `id` is a member. Only a leader in contact with a quorum knows for sure; all others return `None`.
     #[must_use]
     pub fn contains(&self, id: MemberId) -> Option<bool> {
         if !self.replica.state().is_followed() {

@@ -1,4 +1,4 @@
-//! Whether this member's state is the majority's, as far as comparisons have told.
+//! Tracks whether this member's state matches the majority's, based on comparisons of state hashes.
 
 use crate::raft::protocol::message::Verdict;
 use crate::raft::protocol::types::MemberId;
@@ -6,16 +6,17 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 
-/// What is known of this member's state.
+/// Whether this member's state is known to have diverged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// Nothing speaks against it.
+    /// No divergence has been detected.
     Sound,
-    /// Members differ, and none of their states has a majority.
+    /// The members' states differ, and none of them has a majority.
     Undecided,
-    /// A majority has another state.
+    /// A majority has a different state.
     Outvoted,
-    /// It was, and has a peer's state now; or it was restarted before that was confirmed.
+    /// This member was outvoted and has installed a peer's state, or it restarted while its state was suspect. A
+    /// comparison has yet to confirm the state.
     Rebuilt,
 }
 
@@ -41,7 +42,7 @@ impl Standing {
     }
 }
 
-/// This member's part in the comparisons.
+/// The results of the state comparisons for this member.
 #[derive(Debug)]
 pub(crate) struct Agreement {
     standing: watch::Sender<Standing>,
@@ -50,7 +51,7 @@ pub(crate) struct Agreement {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Known {
-    /// Up to here its state was the majority's.
+    /// The last log index at which this member's state matched the majority's.
     pub(crate) agreed: u64,
     pub(crate) sound: Vec<MemberId>,
 }
@@ -73,7 +74,7 @@ impl Agreement {
         self.known.lock().clone()
     }
 
-    /// It has a peer's state now.
+    /// Records that this member has installed a peer's state.
     pub(crate) fn rebuilt(&self) {
         self.standing.send_replace(Standing::Rebuilt);
     }
@@ -109,7 +110,8 @@ impl Agreement {
     }
 }
 
-/// Who is right, by the hashes at one log position. Members that are not named are told nothing.
+/// Compares the members' hashes at one log position and returns a verdict per member. Members that are missing from the
+/// result get no verdict.
 pub(crate) fn judge(
     at: u64,
     voters: &BTreeSet<MemberId>,
@@ -144,7 +146,7 @@ mod tests {
         let outvoted = |sound: &[MemberId]| Verdict::Outvoted { sound: sound.to_vec() };
         let verdicts = judged(&[1, 2, 3], &[(1, 7), (2, 8), (3, 7)]);
         assert_eq!(verdicts, [(1, AGREED), (2, outvoted(&[1, 3])), (3, AGREED)].into());
-        // The leader is no more right than others, and learners have no vote.
+        // The leader's hash counts no more than any other, and learners have no vote.
         let verdicts = judged(&[1, 2, 3], &[(1, 7), (2, 8), (3, 8), (4, 7)]);
         assert_eq!(verdicts, [(1, outvoted(&[2, 3])), (2, AGREED), (3, AGREED), (4, outvoted(&[2, 3]))].into());
         assert_eq!(judged(&[1], &[(1, 7), (2, 8)])[&2], outvoted(&[1]));

@@ -1,11 +1,12 @@
-//! The read barrier (ReadIndex): after it, this member's applied state reflects every write that was
-//! answered anywhere before the barrier was asked for.
+//! The read barrier (ReadIndex). Once it returns, this member's applied state reflects every write that any member
+//! acknowledged before the barrier was requested.
 //!
-//! One round is outstanding at a time; whoever comes meanwhile shares the next, so any number of
-//! readers costs one question to a majority, or elsewhere than on the leader one to the leader. A round that would
-//! be smaller than the one before lets other tasks run first, a few times: those just answered often ask again.
-//! Invariants: a round's leadership check begins after each of its waiters arrived; a waiter returns
-//! only once what the round found committed is applied.
+//! Only one round is in flight at a time, and readers that arrive meanwhile share the next. So any number of readers
+//! costs one request to a majority or, on a follower, one to the leader. If a round would be smaller than the previous
+//! one, it first yields to other tasks a few times, because readers that were just answered often read again.
+//!
+//! Invariants: a round's leadership check begins after all of its waiters have arrived; a waiter returns only once the
+//! commit index that the round found is applied.
 
 use crate::env::TaskSet;
 use crate::model::{Failure, Why};
@@ -15,19 +16,19 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Pauses before a round is tried again, because a leader is being elected.
+/// The pause before a round is retried while a leader is being elected.
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// How often. In turn of 0, 4, 16, 64 and 256, 16 took the least processor time for a read under load: a tenth less
-/// than 0. Where nothing else runs, it is over in some ten microseconds.
+/// How many times a small round yields before it starts. Of 0, 4, 16, 64 and 256, 16 used the least CPU time per read
+/// under load, 10 % less than 0. On an idle member, the yields take on the order of ten microseconds.
 const GATHER_TURNS: usize = 16;
 
-/// What a barrier needs of Raft.
+/// The Raft operations that a barrier needs.
 pub(crate) trait ReadIndex: Send + Sync + 'static {
-    /// Confirms leadership by a quorum's answer that is newer than the call, and waits until all
-    /// that was committed at the call is applied here. Answers up to where that is.
+    /// Confirms leadership with a quorum's responses that are newer than this call. Then waits until everything that
+    /// was committed at the time of the call is applied here, and returns that index.
     fn confirm(&self) -> impl Future<Output = Result<u64, Failure>> + Send;
-    /// Whether a round that found no leader may find one soon.
+    /// Whether a round that found no leader is worth retrying.
     fn hopeful(&self) -> bool;
 }
 
@@ -39,7 +40,7 @@ struct Round {
 
 impl Round {
     fn settle(&self, result: Result<u64, Failure>) {
-        // Only who makes the rounds does this, once each.
+        // Only the task that runs the rounds calls this, once per round.
         drop(self.result.set(result));
         self.done.notify_waiters();
     }
@@ -47,7 +48,7 @@ impl Round {
     async fn wait(&self) -> Result<u64, Failure> {
         let done = self.done.notified();
         tokio::pin!(done);
-        // Registered before the result is looked at, so that its arrival in between wakes this.
+        // Register before checking the result, so that a result that arrives in between still wakes us.
         done.as_mut().enable();
         if let Some(result) = self.result.get() {
             return result.clone();
@@ -57,7 +58,7 @@ impl Round {
     }
 }
 
-/// A cheap handle.
+/// A handle to the barrier that is cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Barrier(Arc<Shared>);
 
@@ -67,17 +68,18 @@ struct Shared {
     wanted: Notify,
 }
 
-/// The round that has not begun: new waiters join it.
+/// The next round, which has not started yet. New waiters join it.
 #[derive(Debug, Default)]
 struct Next {
     round: Option<Arc<Round>>,
     waiters: usize,
-    /// There are no more rounds.
+    /// Whether the barrier has shut down.
     ended: bool,
 }
 
 impl Barrier {
-    /// `patience` bounds how long one round is retried while no leader is confirmed.
+    /// Starts the task that runs the rounds. `patience` limits how long a round is retried while no leader is
+    /// confirmed.
     pub(crate) fn start(raft: Arc<impl ReadIndex>, patience: Duration, tasks: &TaskSet) -> Self {
         let shared = Arc::new(Shared { next: Mutex::default(), wanted: Notify::new() });
         let rounds = Rounds { shared: shared.clone(), current: None };
@@ -106,7 +108,7 @@ fn shutting_down() -> Failure {
     Failure::not_proposed(Why::ShuttingDown)
 }
 
-/// Who makes the rounds. Whoever waits when it goes is told.
+/// The task that runs the rounds. When it is dropped, all waiters fail with `ShuttingDown`.
 struct Rounds {
     shared: Arc<Shared>,
     current: Option<Arc<Round>>,
@@ -240,7 +242,7 @@ mod tests {
         });
         futures_util::future::join_all(readers).await;
         assert_eq!(gate.begun.load(Ordering::SeqCst), TIMES);
-        // And who comes alone after many is not kept waiting for them.
+        // A lone reader after a large round is not kept waiting for more readers.
         assert!(barrier.wait(LONG).await.is_ok());
         assert!(tasks.stop(LONG).await);
     }

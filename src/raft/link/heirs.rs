@@ -1,11 +1,12 @@
-//! Leadership offered to another member, and taken back if nobody takes it.
+//! Transfers leadership to another member, and takes it back if the transfer fails.
 //!
-//! A leader that has asked another to lead accepts no more writes in its term, and openraft has no way
-//! to call that off. So the other is first asked whether it would. And the wait is bounded: a transfer that
-//! is not taken within an election timeout is offered to the next voter, or ended by this member, which grants
-//! the next term to whom it had asked, steps down by that, and stands for election in the term after it.
-//! Invariant: each step is an ordinary one of Raft (a vote granted, an election), so nothing here can make two
-//! leaders of one term.
+//! Once a leader has started a transfer, it accepts no more writes in its term, and openraft cannot cancel the
+//! transfer. So the target is first asked whether it is willing, and the wait is bounded. If the target does not take
+//! over within an election timeout, this member tries the next voter or ends the transfer. To end it, this member steps
+//! down by voting for the target in the next term, and then starts an election for the term after that.
+//!
+//! Invariant: each step is an ordinary Raft step (granting a vote, starting an election), so nothing here can produce
+//! two leaders in one term.
 
 use crate::raft::link::Link;
 use crate::raft::protocol::message::Call;
@@ -17,22 +18,23 @@ use openraft::{Instant, ServerState};
 use std::pin::pin;
 use std::time::Duration;
 
-/// How often one voter is asked to lead.
+/// How many times one voter is asked to take over.
 const OFFERS: u32 = 3;
 
-/// What became of a transfer.
+/// The outcome of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Passed {
-    /// Another member stands for election by this one's leave, or leads already.
+    /// This member has stepped down: another member is a candidate or already leads.
     Taken,
-    /// This member leads as before, and accepts no writes.
+    /// The transfer started but did not complete. This member still leads, but accepts no writes.
     NotTaken,
-    /// The other cannot be reached, or would not lead: this member leads as before.
+    /// The target is unreachable or unwilling. This member leads as before.
     Declined,
 }
 
 impl Link {
-    /// Voters to hand leadership to, the best first: those that are heard, the furthest of them.
+    /// Returns the voters that could take over leadership, most up to date first. Skips voters that we have not heard
+    /// from recently, unless that would leave none.
     pub(crate) fn heirs(&self) -> Vec<MemberId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -44,14 +46,16 @@ impl Link {
         let matched = |id: &MemberId| replication.get(id).and_then(|at| at.as_ref().map(|at| at.index));
         let mut heirs: Vec<MemberId> = metrics.membership_config.voter_ids().filter(|id| *id != self.id).collect();
         heirs.sort_by_key(|id| std::cmp::Reverse((heard(id), matched(id))));
-        // A leader that has just been elected has heard nobody yet.
+        // Keep at least one, because a newly elected leader has not heard from any member yet.
         let in_reach = heirs.iter().filter(|id| heard(id)).count();
         heirs.truncate(in_reach.max(1));
         heirs
     }
 
-    /// Asks `heir` to lead if it would, and waits at most `patience` for a sign of it. Asks again meanwhile: the
-    /// request is one message, which may be lost, and one that arrives twice is one of a term that has passed.
+    /// Transfers leadership to `heir` if it is willing, and waits up to `patience` for this member to step down.
+    ///
+    /// The request is a single message that may be lost, so it is repeated meanwhile. A duplicate is harmless, because
+    /// it belongs to a past term.
     pub(crate) async fn pass_to(&self, heir: MemberId, patience: Duration) -> Passed {
         let Some(member) = self.server.borrow_watched().membership_config.membership().get_node(&heir).cloned() else {
             return Passed::Declined;
@@ -73,7 +77,7 @@ impl Link {
                 }
             }
             if self.raft.trigger().transfer_leader(heir).await.is_err() {
-                // Raft has ended here: others will lead.
+                // Raft has stopped on this member, so another one will lead.
                 return Passed::Taken;
             }
             passed = Passed::NotTaken;
@@ -92,7 +96,7 @@ impl Link {
         passed
     }
 
-    /// Ends a transfer to `heir` that was not taken: this member stands for election.
+    /// Ends a failed transfer to `heir`: this member steps down and starts an election.
     pub(crate) async fn take_back(&self, heir: MemberId) {
         let term = {
             let server = self.server.borrow_watched();
@@ -106,7 +110,7 @@ impl Link {
             last_log_id: self.log.last().map(log_id),
             leadership_transfer: true,
         };
-        // If either fails, Raft has ended or another member was faster.
+        // If either call fails, Raft has stopped or another member was faster.
         drop(self.raft.vote(step_down).await);
         drop(self.raft.trigger().elect(false).await);
     }
@@ -115,7 +119,7 @@ impl Link {
         self.server.borrow_watched().vote.leader_id.term
     }
 
-    /// Waits until somebody was elected in a later term than that; who it is.
+    /// Waits until a leader is elected in a term after `term`, and returns its id. Returns `None` on timeout.
     pub(crate) async fn elected_after(&self, term: u64, within: Duration) -> Option<MemberId> {
         let mut server = self.raft.server_metrics();
         let known = async {

@@ -1,4 +1,4 @@
-//! Raft and the machine behind it, as the batcher and the barrier see them: here or on the leader.
+//! Connects the batcher and the read barrier to Raft and the state machine, on this member or on the leader.
 
 pub(super) mod agreement;
 pub(super) mod barrier;
@@ -35,31 +35,33 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How long a member may take to tell its wall clock; then all are asked again. The first batch of a term waits for it.
+/// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
+/// term waits for these responses.
 const WALL_CLOCK: Duration = Duration::from_secs(1);
 
 pub(crate) struct Link {
     pub(crate) id: MemberId,
     pub(crate) raft: Core,
-    /// Asked with every request: a receiver of one's own each time would be counted by all threads at one place.
+    /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
+    /// make all threads contend on one counter.
     pub(crate) server: ServerMetrics,
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) heard: Heard,
-    /// This member leads, and no quorum has heard it for as long as a leader may be silent.
+    /// Set while this member leads but no quorum has responded to it within `Heard::patience`.
     pub(crate) unheard: AtomicBool,
     pub(crate) agreement: Agreement,
-    /// Who confirmed last that this member leads.
+    /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
 }
 
-/// When a leader was last heard here.
+/// Tracks when this member last heard from a leader.
 pub(crate) struct Heard {
     pub(crate) clock: Arc<dyn Clock>,
-    /// On the monotonic clock, in ms and one more; 0 is never.
+    /// The monotonic time of the last contact in ms, plus one. 0 means never.
     at_ms: AtomicU64,
-    /// A leader that is silent for this long is not counted on.
+    /// A leader that is silent for this long is considered lost.
     pub(crate) patience: Duration,
 }
 
@@ -72,7 +74,7 @@ impl Heard {
         self.at_ms.store(millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
     }
 
-    /// How long ago; `None` if never.
+    /// Returns the time since the last contact, or `None` if there was none.
     pub(crate) fn age(&self) -> Option<Duration> {
         let at = self.at_ms.load(Ordering::Relaxed).checked_sub(1)?;
         Some(self.clock.monotonic().saturating_sub(Duration::from_millis(at)))
@@ -88,7 +90,8 @@ fn is_sole_voter(mut voters: impl Iterator<Item = MemberId>, id: MemberId) -> bo
 }
 
 impl Link {
-    /// Nobody else can lead then, so there is no reason to wait for a time-out.
+    /// Starts an election at once if this member is the only voter. No other member can lead, so there is no reason to
+    /// wait for the election timeout.
     pub(crate) async fn elect_if_alone(&self) {
         let id = self.id;
         let alone =
@@ -98,12 +101,12 @@ impl Link {
         }
     }
 
-    /// Whether nobody else can lead or has led since this member recovered, so that every answered
-    /// write was applied here before its answer and a read needs no barrier.
+    /// Whether this member leads as the only voter. Then no other member can lead, or has led since this one recovered.
+    /// Every acknowledged write is already applied here, so a read needs no barrier.
     ///
-    /// Raft publishes a membership it appends before it can learn that the entry reached anyone, and
-    /// another member can lead only once a joint membership, which this member's vote is part of, was
-    /// committed. So a stale "alone" cannot be seen here while another leads.
+    /// This cannot return a stale `true` while another member leads. Raft publishes a membership that it appends before
+    /// it can learn that the entry reached any other member. And another member can only lead after a joint membership
+    /// is committed, which needs this member's vote.
     pub(crate) fn leads_alone(&self) -> bool {
         let server = self.server.borrow_watched();
         server.state == ServerState::Leader && is_sole_voter(server.membership_config.voter_ids(), self.id)
@@ -119,7 +122,7 @@ impl Link {
             return Route::Here { term: server.vote.leader_id.term };
         }
         let Some(id) = server.current_leader.filter(|leader| *leader != self.id) else { return Route::Nowhere };
-        // One that hangs or is cut off would keep what it is sent, and its fate would be unknown.
+        // Don't send to a silent leader. If it hangs or is partitioned, the outcome of the request would be unknown.
         if !self.heard.is_recent() {
             return Route::Nowhere;
         }
@@ -141,7 +144,7 @@ impl Link {
         codec::decode("peer's answer", &answer).map_err(failed)
     }
 
-    /// As `call`. A call that was never sent counts as not proposed, and one whose answer was lost as unknown.
+    /// Like `call`, but a call that was never sent fails as not proposed, and one whose response was lost as unknown.
     pub(crate) async fn call_leader<T: DeserializeOwned>(
         &self,
         leader: Peer,
@@ -159,7 +162,7 @@ impl Link {
     }
 }
 
-/// How long ago a quorum heard the leader, which this member is.
+/// Returns the time since a quorum last acknowledged this member as its leader.
 pub(crate) fn quorum_age(metrics: &RaftMetrics<Types>) -> Option<Duration> {
     let alone = metrics.state == ServerState::Leader && metrics.membership_config.voter_ids().count() == 1;
     if alone { Some(Duration::ZERO) } else { metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()) }
@@ -174,7 +177,7 @@ impl HandOver for Link {
 
 impl batcher::Log for Link {
     async fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) {
-        // If Raft has ended, the callback is dropped and its proposals answer for themselves.
+        // If Raft has stopped, the callback is dropped, and dropping the tickets fails its proposals.
         drop(self.raft.client_write_ff(batch, Some(answer)).await);
     }
 
@@ -215,7 +218,7 @@ impl Link {
         voters.filter_map(|id| Some(Peer { id, member: membership.get_node(&id)?.clone() })).collect()
     }
 
-    /// The planted bug: openraft's own confirmation.
+    /// A planted bug: uses openraft's own leadership confirmation, which accepts late responses.
     #[cfg(debug_assertions)]
     pub(crate) async fn confirm_by_any_answer(&self) -> Result<(), Failure> {
         let confirmed = self.raft.get_read_log_id(openraft::ReadPolicy::ReadIndex).await;

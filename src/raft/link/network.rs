@@ -1,8 +1,8 @@
-//! What members say to each other, as opaque bytes over a `Transport` that others implement.
+//! openraft's network, implemented over a `Transport` that carries opaque bytes.
 //!
-//! openraft's messages are encoded here and nowhere else, so a transport moves bytes and knows
-//! nothing. Invariants: a peer that cannot be reached grants nothing (openraft's default for
-//! pre-vote would); appends of one stream are answered in order, and its answers end when it does.
+//! openraft's messages are encoded here and nowhere else, so a transport need not understand them. Invariants: an
+//! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
+//! one stream are answered in order, and the responses end when the stream does.
 
 use crate::model::{Fault, codec};
 use crate::raft::link::offer;
@@ -36,18 +36,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Before a stream of appends that could not be opened is opened again.
+/// The pause before retrying an append stream that could not be opened.
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 
-/// Where members are reached now. openraft keeps a client for as long as a member is one, and hands
-/// it no other address when the member's changes.
+/// Looks up the current address of a member. openraft keeps one client for as long as a member exists, and does not
+/// update it when the member's address changes.
 #[derive(Clone, Default)]
 pub(crate) struct Directory(Arc<OnceLock<ServerMetrics>>);
 
 pub(crate) type ServerMetrics = WatchReceiverOf<Types, RaftServerMetrics<Types>>;
 
 impl Directory {
-    /// Told once Raft is there.
+    /// Connects the directory to Raft's metrics, once Raft has started.
     pub(crate) fn open(&self, metrics: ServerMetrics) {
         self.0.get_or_init(|| metrics);
     }
@@ -62,7 +62,7 @@ pub(crate) struct Network {
     transport: Arc<dyn Transport>,
     directory: Directory,
     log: LogStore,
-    /// Has the times of heartbeats.
+    /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
 }
 
@@ -104,10 +104,10 @@ pub(crate) struct Client {
     directory: Directory,
     log: LogStore,
     id: MemberId,
-    /// As it was when the client was made.
+    /// The member's details from when this client was created.
     member: Member,
     append_lane: Lane,
-    /// Whether a snapshot was written anew for that member. Once is enough, however fast the log grows.
+    /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
     has_renewed: bool,
     calls: PeerCalls,
 }
@@ -123,7 +123,7 @@ impl Client {
         codec::decode("peer's answer", &answer.await.map_err(failed)?).map_err(broken)
     }
 
-    /// A call, since openraft opens a stream for each, and every round of a read barrier has some.
+    /// Sends a heartbeat as a single call, because openraft would otherwise open a new stream for each one.
     async fn heartbeat(
         &self,
         beat: AppendEntriesRequest<Types>,
@@ -204,7 +204,7 @@ impl NetStreamAppend<Types> for Client {
         }
         #[cfg(debug_assertions)]
         let (input, sent) = noted(input);
-        // Entries that have been purged since can't be sent any more.
+        // Entries that have been purged in the meantime can no longer be sent.
         let log = self.log.clone();
         let gap = Arc::new(AtomicBool::new(false));
         let found = gap.clone();
@@ -213,7 +213,7 @@ impl NetStreamAppend<Types> for Client {
             found.fetch_or(is_gap, Ordering::Relaxed);
             std::future::ready(!is_gap)
         });
-        // What cannot be encoded ends the stream of requests, and with it that of the answers.
+        // A request that cannot be encoded ends the request stream, and so the response stream too.
         let requests = input.map(|request| codec::encode(&request).map(Bytes::from));
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
@@ -222,8 +222,8 @@ impl NetStreamAppend<Types> for Client {
             let answers = match answers.await {
                 Ok(answers) => answers,
                 Err(error) => {
-                    // openraft pauses before a request it hands out; here none was taken, so it would
-                    // open the next stream at once.
+                    // openraft only backs off before it hands out a request. None was taken here, so it would open the
+                    // next stream at once.
                     tokio::time::sleep(REOPEN_PAUSE).await;
                     return Err(failed(error));
                 }
@@ -247,7 +247,7 @@ impl NetStreamAppend<Types> for Client {
     }
 }
 
-/// The planted bug: what was sent last, told as soon as it is.
+/// For a planted bug: receives the last log id of each append as soon as it is sent.
 #[cfg(debug_assertions)]
 type Sent = tokio::sync::mpsc::Receiver<Option<crate::raft::protocol::types::LogId>>;
 
@@ -265,7 +265,7 @@ where
     (input, sent)
 }
 
-/// In place of the peer's answers, which are read and forgotten.
+/// For a planted bug: acknowledges appends as soon as they are sent, and discards the peer's real responses.
 #[cfg(debug_assertions)]
 fn taken_for_answers<'s>(
     sent: Sent,
@@ -291,12 +291,12 @@ impl NetSnapshot<Types> for Client {
             let offer =
                 offer::offer(&*self.transport, self.peer(), Purpose::Install(vote), snapshot, option.soft_ttl());
             let offer = offer.await.map_err(failed)?;
-            // What broke off is sent on.
+            // An interrupted transfer is resumed, even if its snapshot is old.
             if offer.offset == 0 && !self.has_renewed && stored.lacks_much() {
                 drop(offer);
                 self.has_renewed = true;
                 stored.renew().await;
-                // openraft tries again at once, with the newest there is.
+                // openraft retries at once with the newest snapshot.
                 return Err(failed(TransportError::Failed("the log was too long for the snapshot there was".into())));
             }
             offer.send().await.map_err(failed)

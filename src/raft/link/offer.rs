@@ -1,4 +1,5 @@
-//! A snapshot on its way to another member: it is told what there is, and says how much of that it has already.
+//! Sends a snapshot to another member. The sender announces the file, and the receiver replies with how much of it it
+//! already has.
 
 use crate::model::codec;
 use crate::raft::protocol::message::{Head, Purpose};
@@ -14,7 +15,7 @@ use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Sends a snapshot of this member's store; gives the receiver's answer.
+/// Sends a snapshot from this member's store and returns the receiver's response.
 pub(crate) async fn send<T: DeserializeOwned>(
     transport: &dyn Transport,
     peer: Peer,
@@ -25,9 +26,9 @@ pub(crate) async fn send<T: DeserializeOwned>(
     offer(transport, peer, purpose, snapshot, timeout).await?.send().await
 }
 
-/// A snapshot that the receiver knows of.
+/// A snapshot that has been announced to the receiver but not sent yet.
 pub(crate) struct Offer {
-    /// How many bytes of it are there already.
+    /// How many bytes of the file the receiver already has.
     pub(crate) offset: u64,
     bytes: u64,
     tell: oneshot::Sender<u64>,
@@ -41,7 +42,7 @@ async fn next<T: DeserializeOwned>(answers: &mut Answers) -> Result<T, Transport
     }
 }
 
-/// Tells the receiver of a snapshot of this member's store. Dropped, it is not sent.
+/// Announces a snapshot from this member's store to the receiver. If the `Offer` is dropped, the file is not sent.
 pub(crate) async fn offer(
     transport: &dyn Transport,
     peer: Peer,
@@ -65,13 +66,13 @@ pub(crate) async fn offer(
 }
 
 impl Offer {
-    /// Sends the rest; gives the receiver's answer.
+    /// Sends the rest of the file and returns the receiver's response.
     pub(crate) async fn send<T: DeserializeOwned>(self) -> Result<T, TransportError> {
         let Self { offset, bytes, tell, mut answers } = self;
         if offset > 0 {
             tracing::info!(offset, bytes, "a snapshot is sent on from where it broke off");
         }
-        // If the stream of requests is gone, its answer says why.
+        // If the request stream is closed, the response says why.
         tell.send(offset).ok();
         next(&mut answers).await
     }

@@ -1,7 +1,8 @@
-//! Up to where to apply before a read, in the leader's own word that it leads.
+//! Finds the log index to apply before a read, and confirms that the leader still leads.
 //!
-//! ReadIndex of Ongaro's dissertation, 6.4, with as few questions as a quorum takes. Invariant: whoever counts for the
-//! quorum told its latest term after the read had come. It must not know who reads, or who shares a round.
+//! This is the read index protocol from section 6.4 of Ongaro's dissertation, asking only as many members as a quorum
+//! needs. Invariant: every member that counts towards the quorum reported its latest term after the read arrived. It
+//! must not know who reads, or which reads share a round.
 
 use crate::model::{Failure, LogPosition, Why};
 use crate::raft::link::barrier::ReadIndex;
@@ -20,22 +21,22 @@ use std::time::Duration;
 
 /// How long the leader may take to confirm a read index for this member.
 const READ_INDEX: Duration = Duration::from_secs(2);
-/// How long a member may take to tell whether it has heard of a later term; then all are asked again.
+/// The timeout for asking a member whether it has seen a later term, after which all members are asked again.
 const CONFIRM: Duration = Duration::from_millis(500);
-/// How long those asked first may keep the others from being asked.
+/// How long to wait for the members that were asked first before also asking the rest.
 const HEDGE: Duration = Duration::from_millis(5);
-/// A leader that did not answer `ReadIndexFor` may be of a release that does not know it: so often it is asked
-/// otherwise before that is tried again.
+/// How many times to fall back to `ReadIndex` before trying `ReadIndexFor` again. A leader that fails to answer
+/// `ReadIndexFor` may run a release that does not support it.
 const PLAINLY: u32 = 1000;
 
-/// A member that asks the leader up to where to apply, and the latest term that it had heard of when it did.
+/// A member that asks the leader for a read index, and the latest term it had seen when it asked.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asker {
     pub(crate) id: MemberId,
     pub(crate) term: u64,
 }
 
-/// What this member, as the leader, knows of itself.
+/// This member's term, commit index and membership while it leads.
 struct Lead {
     term: u64,
     committed: u64,
@@ -43,10 +44,10 @@ struct Lead {
 }
 
 impl Link {
-    /// Up to where was committed at the call, once a quorum has confirmed after it that this member leads.
+    /// Returns the commit index at the time of the call, once a quorum has confirmed that this member still leads.
     ///
-    /// openraft's own takes an answer to an append for one to every later append that brought nothing new, so that
-    /// an answer that comes late confirms a leader that has been replaced.
+    /// openraft's own implementation counts the response to one append for every later empty append too. So a late
+    /// response could confirm a leader that has been replaced.
     pub(super) async fn read_index(&self) -> Result<u64, Failure> {
         let Lead { term, committed, membership } = self.lead().await?;
         match self.is_latest(term, membership.membership()).await {
@@ -55,7 +56,8 @@ impl Link {
         }
     }
 
-    /// As `read_index`, if who asks makes a quorum with this member; otherwise `None`: others have to be asked.
+    /// Like `read_index`, if `asker` and this member form a quorum. Otherwise returns `None`, and other members have to
+    /// be asked.
     pub(crate) async fn read_index_for(&self, asker: Asker) -> Result<Option<u64>, Failure> {
         let Lead { term, committed, membership } = self.lead().await?;
         let agreed = BTreeSet::from([self.id, asker.id]);
@@ -64,7 +66,7 @@ impl Link {
     }
 
     async fn lead(&self) -> Result<Lead, Failure> {
-        // Asked of Raft itself: what others are told of next may not be in its metrics yet.
+        // Ask Raft directly: its metrics may lag behind what it is about to send to other members.
         let state = self.raft.with_raft_state(|state| {
             let leads = state.server_state == ServerState::Leader;
             let (term, committed) = (state.vote_ref().leader_id.term, state.cluster_committed().map(position));
@@ -72,15 +74,15 @@ impl Link {
         });
         let Ok(state) = state.await else { return Err(Failure::not_proposed(Why::ShuttingDown)) };
         let Some((term, committed, membership)) = state else { return Err(no_leader()) };
-        // Before an entry of its term is committed, a leader does not know what those before it have committed; nor
-        // does one that has been started again and goes on in its term, before all that its log then held is.
+        // A leader does not know what earlier leaders committed until an entry of its own term is committed. If it
+        // restarted and continues its term, everything that was in its log at startup must be committed too.
         let recovered = self.log.recovered_in(term);
         let knows_all = |at: &LogPosition| at.term == term && recovered.is_none_or(|last| at.index >= last);
         let Some(committed) = committed.filter(knows_all) else { return Err(no_leader()) };
         Ok(Lead { term, committed: committed.index, membership })
     }
 
-    /// Whether a quorum, asked now, has heard of no later term: then nobody has led in one before the call.
+    /// Asks a quorum whether `term` is still the latest. If so, no member has led in a later term before this call.
     async fn is_latest(&self, term: u64, membership: &Membership<MemberId, Member>) -> bool {
         if self.log.term() > term {
             return false;
@@ -88,7 +90,7 @@ impl Link {
         let mut agreed = BTreeSet::from([self.id]);
         let mut hoped = agreed.clone();
         let mut others = self.other_voters(membership);
-        // From the end: those who answered last are asked first.
+        // Peers are popped from the end, so those that responded last time are asked first.
         let confirmed_by = self.confirmed_by.lock().clone();
         others.sort_by_key(|peer| confirmed_by.contains(&peer.id));
         let mut asked = FuturesUnordered::new();
@@ -138,7 +140,7 @@ impl ReadIndex for Link {
 /// The read barrier of a member that does not lead.
 pub(crate) struct Remote {
     link: Arc<Link>,
-    /// How often it is still to ask by `ReadIndex`.
+    /// How many more requests use `ReadIndex` instead of `ReadIndexFor`.
     plainly: AtomicU32,
 }
 
@@ -147,7 +149,8 @@ impl Remote {
         Self { link, plainly: AtomicU32::new(0) }
     }
 
-    /// A read index that is lost on its way changes nothing: it can be asked for again, of whoever leads then.
+    /// Asks the leader for a read index. A lost request has no effect, so it can be retried with whichever member leads
+    /// then.
     async fn ask(&self, leader: Peer) -> Result<u64, Failure> {
         let (remaining_ms, term) = (millis(READ_INDEX), self.link.log.term());
         let question = match self.plainly.load(Ordering::Relaxed).checked_sub(1) {
@@ -161,7 +164,7 @@ impl Remote {
         if let Err(TransportError::Failed(_)) = answer {
             self.plainly.store(PLAINLY, Ordering::Relaxed);
         }
-        // Whatever keeps it from answering may be gone, or have passed the lead on, a moment later.
+        // Report every failure as `NoLeader` so that it is retried. The leader may recover or hand over a moment later.
         answer.ok().and_then(Result::ok).ok_or_else(no_leader)
     }
 }
@@ -169,7 +172,7 @@ impl Remote {
 impl ReadIndex for Remote {
     async fn confirm(&self) -> Result<u64, Failure> {
         let index = match self.link.route() {
-            // It has become the leader since it was asked.
+            // This member has become the leader since the read arrived.
             Route::Here { .. } => self.link.read_index().await?,
             Route::To(leader) => self.ask(leader).await?,
             Route::Nowhere => return Err(no_leader()),

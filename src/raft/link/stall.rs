@@ -1,10 +1,12 @@
-//! The watchdog over the log's disk. Heartbeats do not touch the disk, so a leader whose disk hangs
-//! would lead on without ever committing again.
+//! The watchdog for the log's disk. Heartbeats do not touch the disk, so a leader whose disk hangs would otherwise keep
+//! leading without ever committing again.
 //!
-//! `DiskStall` knows since when the oldest unfinished write or flush of the log is outstanding; whoever
-//! serves asks it, so that a stalled member refuses at once. `watch` does what takes longer: it says
-//! so, hands leadership over, and in the end gives up. Invariants: nothing here waits for the disk;
-//! a stall is over as soon as the write is; what was proposed before it keeps its own deadline.
+//! `DiskStall` tracks how long the oldest unfinished write or flush of the log has been outstanding. Request handlers
+//! check it, so a stalled member refuses requests at once. `watch` does the slower work: it logs the stall, transfers
+//! leadership, and finally aborts the process.
+//!
+//! Invariants: nothing here waits for the disk; a stall ends as soon as the write does; proposals from before the stall
+//! keep their own deadlines.
 
 use crate::model::Fault;
 use crate::raft::settings::DiskStall;
@@ -14,34 +16,34 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Looks within the time that makes a stall.
+/// How many times the watchdog checks the disk within the stall threshold.
 const LOOKS: u32 = 8;
-/// More often than this there is nothing to see.
+/// The shortest interval between two checks.
 const TICK_MIN: Duration = Duration::from_millis(10);
 
-/// What the watch needs of Raft.
+/// The Raft operation that the watchdog needs.
 pub(crate) trait HandOver: Send + Sync + 'static {
-    /// Asks another voter to lead; `false` if this member does not lead or there is no other.
+    /// Asks another voter to take over. Returns `false` if this member does not lead or there is no other voter.
     fn hand_over(&self) -> impl Future<Output = bool> + Send;
 }
 
-/// What is to be done after a look.
+/// The action to take after a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Nothing,
     Begins,
-    /// It goes on, and leadership should have gone by now.
+    /// The stall continues, so try again to transfer leadership.
     Urge,
     Ends(Duration),
     Abort(Duration),
 }
 
-/// The course of one stall.
+/// The progress of the current stall.
 #[derive(Debug, Default)]
 struct Course {
-    /// How long the present stall had lasted at the last look.
+    /// How long the stall had lasted at the last check.
     lasted: Option<Duration>,
-    /// How long it had lasted when the lead was last given away.
+    /// How long the stall had lasted at the last attempt to transfer leadership.
     urged: Duration,
 }
 
@@ -65,7 +67,7 @@ impl Course {
     }
 }
 
-/// Runs until stopped.
+/// Runs the watchdog until it is stopped.
 pub(crate) async fn watch(stall: DiskStall, raft: Arc<impl HandOver>, metrics: Metrics, fatal: Fatal) {
     let after = stall.after();
     let mut ticks = tokio::time::interval((after / LOOKS).max(TICK_MIN));
@@ -95,7 +97,7 @@ pub(crate) async fn watch(stall: DiskStall, raft: Arc<impl HandOver>, metrics: M
             }
         }
         if matches!(step, Step::Begins | Step::Urge) {
-            // Raft itself may be waiting for the disk: the watch goes on without it.
+            // Raft itself may be blocked on the disk, so the watchdog must not wait for it indefinitely.
             let handed_over = tokio::time::timeout(after, raft.hand_over()).await;
             if handed_over == Ok(true) && step == Step::Begins {
                 tracing::info!("another member has been asked to lead");

@@ -1,9 +1,9 @@
-//! How far the local log is durable, and waiting for it.
+//! Tracks how far the local log is durable, and lets tasks wait for an index.
 //!
-//! openraft applies what is committed once it is *submitted* locally: with a quorum elsewhere, state
-//! would run ahead of the log on this disk. So apply, snapshot publication and snapshot install wait
-//! here. Invariant: the mark never covers an entry that this disk does not hold, also when entries
-//! are cut off and others take their indexes while the earlier ones are still being written.
+//! openraft applies a committed entry as soon as it is *submitted* to the local log. If other members form the quorum,
+//! the state could run ahead of the log on this disk. So applying, publishing a snapshot and installing one all wait
+//! here. Invariant: the durable mark never covers an entry that this disk does not hold, even if the log is truncated
+//! and new entries reuse the indexes while the old ones are still being written.
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -17,9 +17,9 @@ pub(crate) struct Flushed {
 
 #[derive(Debug)]
 struct Written {
-    /// Which log the writes in flight belong to: cutting the tail off begins another.
+    /// Increases with every truncation, so that writes from before it can be ignored.
     generation: u64,
-    /// The first index that was not given to the log.
+    /// The first index that has not been submitted to the log.
     next: u64,
 }
 
@@ -28,14 +28,15 @@ impl Flushed {
         Self { written: Mutex::new(Written { generation: 0, next }), next: watch::Sender::new(next) }
     }
 
-    /// Entries before index `next` are given to the log. Returns what `done` wants to know.
+    /// Records that the entries before index `next` were submitted to the log. Returns the generation to pass to
+    /// `done`.
     pub(crate) fn begin(&self, next: u64) -> u64 {
         let mut written = self.written.lock();
         written.next = next.max(written.next);
         written.generation
     }
 
-    /// A write of `generation` that ended before index `next` is durable, and all before it.
+    /// Records that all entries before index `next` are durable. Ignored if `generation` is out of date.
     pub(crate) fn done(&self, generation: u64, next: u64) {
         let written = self.written.lock();
         if written.generation == generation {
@@ -47,7 +48,7 @@ impl Flushed {
         }
     }
 
-    /// The entries from `next` on are about to be cut off. Returns the generation of what follows.
+    /// Records that the entries from `next` on are about to be truncated. Returns the new generation.
     pub(crate) fn cut(&self, next: u64) -> u64 {
         let mut written = self.written.lock();
         written.generation += 1;
@@ -60,7 +61,7 @@ impl Flushed {
         written.generation
     }
 
-    /// Waits until all that was appended before the call is durable.
+    /// Waits until everything that was appended before the call is durable.
     pub(crate) async fn settled(&self) {
         let next = self.written.lock().next;
         if let Some(last) = next.checked_sub(1) {
@@ -79,7 +80,7 @@ impl Flushed {
             return;
         }
         let mut mark = self.next.subscribe();
-        // The sender lives in `self`, so the only error, that it is gone, cannot happen.
+        // This cannot fail, because `self` owns the sender.
         drop(mark.wait_for(|next| *next > index).await);
     }
 }

@@ -1,8 +1,8 @@
-//! Raft's log, vote and committed mark over the write-ahead log.
+//! Stores Raft's log, vote and commit index in the write-ahead log.
 //!
-//! Invariants: every write goes through the log's one queue, in the order openraft gives them; an
-//! append returns at once and reports when it is durable; a vote is durable before it is answered;
-//! the committed mark is never synced for itself. It must not know what a batch means.
+//! Invariants: every write goes through the log's single queue, in the order in which openraft issues them; an append
+//! returns at once and reports when it is durable; a vote is durable before it is answered; saving the commit index
+//! never causes a sync of its own. It must not know what a batch means.
 
 use crate::env::unhurried;
 use crate::model::{Fault, LogPosition, codec};
@@ -20,9 +20,9 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Bytes of one read from the log while entries are collected.
+/// The size limit of one read from the log while collecting entries.
 const READ_BYTES: usize = 8 << 20;
-/// Bytes of entries in one message to a follower.
+/// The size limit of the entries in one message to a follower.
 const REPLICATE_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub(crate) struct LogStore {
     wal: Wal,
     flushed: Arc<Flushed>,
     state: Arc<Mutex<State>>,
-    /// The last entry that was there at the start.
+    /// The last entry that was in the log at startup.
     recovered: Option<LogId>,
 }
 
@@ -44,7 +44,7 @@ struct State {
 
 impl LogStore {
     /// # Errors
-    /// A fault if what was recovered cannot be read, or contradicts itself.
+    /// A fault if the recovered log cannot be read or is inconsistent.
     pub(crate) fn new(wal: Wal, recovered: &Recovered) -> Result<Self, Fault> {
         let vote = match &recovered.vote {
             Some(bytes) => Some(codec::decode("vote", bytes)?),
@@ -76,8 +76,8 @@ impl LogStore {
         &self.flushed
     }
 
-    /// Of the vote on disk: whoever has voted in a later term, or taken entries of one, has it there before
-    /// anybody is answered so.
+    /// Returns the term of the vote on disk. A member persists a later term before it acknowledges a vote or entries in
+    /// that term.
     pub(crate) fn term(&self) -> u64 {
         self.state.lock().vote.map_or(0, |vote| vote.leader_id.term)
     }
@@ -86,8 +86,8 @@ impl LogStore {
         self.state.lock().last.as_ref().map(position)
     }
 
-    /// The last entry that was there at the start, if it is of that term: whoever leads in it may have led, and
-    /// have answered up to there, before that.
+    /// Returns the index of the last entry that was in the log at startup, if it is from `term`. The leader of that
+    /// term may have acknowledged writes up to there before the restart.
     pub(crate) fn recovered_in(&self, term: u64) -> Option<u64> {
         self.recovered.filter(|last| last.leader_id.term == term).map(|last| last.index)
     }
@@ -96,12 +96,12 @@ impl LogStore {
         self.state.lock().purged.as_ref().map(position)
     }
 
-    /// True if the entry behind that one is no longer in the log.
+    /// Whether the entry that follows `id` has been purged.
     pub(crate) fn is_purged_behind(&self, id: Option<LogId>) -> bool {
         next_index(id) < next_index(self.state.lock().purged)
     }
 
-    /// Entries as they are on disk.
+    /// Reads entries from the log without decoding them.
     pub(crate) fn logged(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
         self.wal.read(from, to, max_bytes)
     }
@@ -190,8 +190,8 @@ impl RaftLogReader<Types> for LogStore {
             return Ok(Vec::new());
         }
         let mut found = self.read(start, end, REPLICATE_BYTES)?;
-        // Purged while replication still meant to send it: none rather than such as begin later. The
-        // network then ends the stream (`is_purged_behind`), and the leader turns to a snapshot.
+        // The range was purged before replication could send it. Return no entries rather than later ones. The network
+        // then ends the stream (`is_purged_behind`), and the leader falls back to a snapshot.
         if found.first().is_some_and(|entry| entry.log_id.index != start) {
             found.clear();
         }
@@ -265,7 +265,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        // A first entry that differs was written by another `initialize`: another cluster's log.
+        // A different first entry comes from a different `initialize`, so this log belongs to another cluster.
         let Some(keep) = last_log_id else {
             return Err(io::Error::other("the log's first entry contradicts the leader's: it is of another cluster"));
         };
@@ -279,7 +279,8 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    /// Not waited for: what it removes is in a verified snapshot, whether or not it is removed yet.
+    /// Does not wait for the disk. The purged entries are in a verified snapshot, so it does not matter when they are
+    /// removed.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let bytes = codec::encode(&position(&log_id)).map_err(io_error)?;
         let beyond = {

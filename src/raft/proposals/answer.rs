@@ -1,9 +1,8 @@
-//! One proposal's answer, between its caller and the batcher.
+//! A one-shot channel that carries a proposal's result from the batcher to its caller.
 //!
-//! The two halves agree, under one lock, on whether the proposal has been handed to Raft. So a
-//! deadline that passes in the queue is certainly "not proposed", and one that passes later is
-//! certainly not called that. Invariants: an answer is given exactly once; a half that goes away
-//! leaves the other with an answer; a caller that goes away cancels nothing.
+//! Both halves share one lock that records whether the proposal has been handed to Raft. So a timeout in the queue is
+//! always reported as "not proposed", and a later timeout never is. Invariants: the result is delivered exactly once;
+//! dropping one half never leaves the other without a result; a caller that goes away cancels nothing.
 
 use crate::machine;
 use crate::model::{Failure, Outcome, Why};
@@ -19,10 +18,10 @@ pub(crate) type Answer = Result<machine::Outcome, Failure>;
 enum State {
     /// In the queue, or refused by Raft before it was appended.
     Queued(Option<Waker>),
-    /// Handed to Raft: what becomes of it is Raft's to say.
+    /// Handed to Raft, which now decides the outcome.
     Proposed(Option<Waker>),
     Answered(Box<Answer>),
-    /// The caller has its answer; if it gave up in the queue, nothing is to be proposed.
+    /// The caller has its result. If it gave up while the proposal was queued, the proposal must not be submitted.
     Ended,
 }
 
@@ -40,7 +39,7 @@ pub(crate) fn slot() -> (Ticket, Waiting) {
 }
 
 impl Ticket {
-    /// Marks the proposal as handed to Raft. False if its caller gave up before.
+    /// Marks the proposal as handed to Raft. Returns `false` if its caller has already given up.
     pub(crate) fn claim(&self) -> bool {
         let Some(state) = &self.0 else { return false };
         let mut state = state.lock();
@@ -54,7 +53,7 @@ impl Ticket {
         }
     }
 
-    /// Raft refused it before appending it: it is as good as still queued.
+    /// Marks the proposal as queued again, because Raft refused it before appending it.
     pub(crate) fn unclaim(&self) {
         let Some(state) = &self.0 else { return };
         let mut state = state.lock();
@@ -90,7 +89,8 @@ impl Drop for Ticket {
 }
 
 impl Waiting {
-    /// Ends the wait now: with the answer if there is one, else with what is known of the proposal.
+    /// Stops waiting. Returns the result if there is one, or else an error that says whether the proposal may have
+    /// reached Raft.
     pub(crate) fn give_up(self, why: Why) -> Answer {
         let mut state = self.0.lock();
         match std::mem::replace(&mut *state, State::Ended) {
@@ -115,7 +115,7 @@ impl Future for Waiting {
             }
             State::Answered(_) | State::Ended => match std::mem::replace(&mut *state, State::Ended) {
                 State::Answered(answer) => Poll::Ready(*answer),
-                // Polled again after it was ready: there is nothing more to say.
+                // The future was polled again after it had completed.
                 _ => Poll::Ready(Err(Failure::not_proposed(Why::ShuttingDown))),
             },
         }

@@ -1,10 +1,11 @@
-//! The batcher: many proposals become one log entry, or one message to the leader.
+//! The batcher combines many proposals into one log entry, or into one message to the leader.
 //!
-//! Callers encode their own proposal and queue it (`queue` decides when a batch goes). On the leader
-//! one task puts a log time in front of what has gathered and hands it to Raft, and apply's answers go
-//! straight to the callers; elsewhere the batch is forwarded, once. Invariants: only what Raft refused
-//! before appending, or what was never sent, is called not proposed, and only that is tried again; a
-//! queued proposal whose deadline has passed is dropped, not proposed; a caller that goes away cancels
+//! Callers encode their own proposal and queue it, and `queue` decides when a batch is sent. On the leader, one task
+//! stamps the batch with the log time and hands it to Raft, and apply sends the results straight to the callers. A
+//! follower forwards the batch to the leader, which never forwards it again.
+//!
+//! Invariants: a proposal is reported as not proposed, or retried, only if Raft refused it before appending or it was
+//! never sent; a queued proposal whose deadline has passed is dropped, not proposed; a caller that goes away cancels
 //! nothing it has proposed.
 
 use crate::env::{Clock, TaskSet};
@@ -29,25 +30,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// Waits after the first refusal, doubled at each further one up to the maximum. What is pending waits this
-/// much longer than it must while the lead changes hands, so the maximum is short: the next try only asks
-/// this member who leads.
+/// The backoff after the first refusal. It doubles with each further one, up to the maximum. The maximum is short
+/// because it delays pending proposals during a leader change, and a retry only costs a local lookup of the leader.
 const BACKOFF_MIN: Duration = Duration::from_millis(1);
 const BACKOFF_MAX: Duration = Duration::from_millis(8);
 
-/// What the batcher needs of Raft and the machine.
+/// The operations of Raft and the state machine that the batcher needs.
 pub(crate) trait Log: Send + Sync + 'static {
-    /// Hands a batch over; `answer` is called once, or dropped if Raft ends.
+    /// Submits a batch to Raft. `answer` is called once, or dropped if Raft stops.
     fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) -> impl Future<Output = ()> + Send;
     /// The log time of the newest applied entry.
     fn applied_ms(&self) -> u64;
-    /// Whether others should not wait until this is applied.
+    /// Whether the command takes so long to apply that other namespaces should not wait for it.
     fn is_long(&self, command: &Command) -> bool;
-    /// What the wall clocks of a quorum agree on, this member's being `own_ms`.
+    /// Returns the median of a quorum's wall clocks, given that this member's reads `own_ms`.
     fn agreed_wall_ms(&self, own_ms: u64) -> impl Future<Output = Option<u64>> + Send;
-    /// Where a batch is to go now.
+    /// Returns where to send the next batch.
     fn route(&self) -> Route;
-    /// Sends a batch to the leader; answers one by one, or not at all.
+    /// Sends a batch to the leader. Returns one result per proposal, or an error for the whole batch.
     fn forward(
         &self,
         to: Peer,
@@ -56,7 +56,7 @@ pub(crate) trait Log: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<Answer>, TransportError>> + Send;
 }
 
-/// Who may append, as far as this member knows.
+/// Where the leader is, as far as this member knows.
 #[derive(Debug, Clone)]
 pub(crate) enum Route {
     /// This member leads in `term`.
@@ -67,14 +67,14 @@ pub(crate) enum Route {
     Nowhere,
 }
 
-/// A batch that was certainly not appended, on its way back.
+/// A batch that was certainly not appended and is waiting to be retried.
 struct Refused {
     items: Vec<Queued>,
     attempt: u32,
     flight: Flight,
 }
 
-/// The callers' side: cheap to clone.
+/// The callers' handle to the batcher. It is cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Batcher {
     queue: Arc<Queue>,
@@ -109,24 +109,24 @@ impl Batcher {
         Self { queue, is_long: Arc::new(move |command| gauge.is_long(command)), clock, log_clock, metrics }
     }
 
-    /// The log time now, for an entry of `term` that does not go through here.
+    /// Returns the current log time, for an entry of `term` that bypasses the batcher.
     pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> u64 {
         let mut log_clock = self.log_clock.lock();
-        // A term begins with a quorum's word.
+        // The first timestamp of a term must come from a quorum's wall clocks.
         if log_clock.begins(term) {
             return applied_ms;
         }
         log_clock.stamp(term, applied_ms, self.clock.monotonic(), wall_ms)
     }
 
-    /// Refuses what comes from now on and what waits, and lets what is under way come to its end, at most `within`.
+    /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
     pub(crate) async fn drain(&self, within: Duration) {
         self.queue.close();
-        // What is late is answered by who ends Raft.
+        // Batches that are still in flight after that fail when the caller stops Raft.
         drop(tokio::time::timeout(within, self.queue.landed()).await);
     }
 
-    /// Proposes, and waits for the outcome at most `timeout` from now.
+    /// Queues a proposal and waits up to `timeout` for its outcome.
     pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Answer {
         let mut waiting = self.queue_up(codec::encode(proposal)?.into(), timeout, &proposal.command, false)?;
         let pending = Pending::new(&self.metrics);
@@ -159,11 +159,11 @@ impl Batcher {
         Ok(waiting)
     }
 
-    /// Proposes what another member forwarded, here or not at all. It keeps the deadlines; so this
-    /// waits for as long as it asks.
+    /// Proposes a batch that another member forwarded, and never forwards it again. The sender enforces the deadlines,
+    /// so this waits for as long as the sender does.
     pub(crate) async fn propose_forwarded(&self, batch: Vec<Forwarded>) -> Vec<Answer> {
         let queued = batch.into_iter().map(|item| {
-            // Foreign bytes must not reach the log unread: there, what cannot be applied is a fault.
+            // Decode the peer's bytes first. Once they are in the log, an entry that cannot be applied is a fault.
             let proposal = codec::decode::<Proposal>("forwarded proposal", &item.encoded)?;
             self.queue_up(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
         });
@@ -173,9 +173,10 @@ impl Batcher {
 }
 
 impl Batcher {
-    /// As `propose_forwarded`, and what still waits when this member leads no more goes back at once. It must not
-    /// wait for its turn: two members that have just exchanged the lead may each have forwarded to the other as
-    /// many batches as may be under way, and each would wait for the other's answer.
+    /// Like `propose_forwarded`, but refuses the queued proposals as soon as this member stops leading.
+    ///
+    /// They must not wait for their turn. After a leader change, the old and the new leader may each have the maximum
+    /// number of batches in flight to the other, and they would deadlock.
     pub(crate) async fn propose_while_leading(
         &self,
         batch: Vec<Forwarded>,
@@ -186,7 +187,7 @@ impl Batcher {
         tokio::select! {
             biased;
             answers = &mut answers => return answers,
-            // Closed at the end, when the queue is closed too.
+            // The channel closes at shutdown, when the queue is closed too.
             _ = leading.wait_for(Option::is_none) => {}
         }
         for item in self.queue.take_forwarded() {
@@ -196,7 +197,7 @@ impl Batcher {
     }
 }
 
-/// Counts a waiting proposal, also when its caller goes away.
+/// Counts a proposal in the pending gauge until it is dropped, which also covers a caller that goes away.
 struct Pending<'a>(&'a Metrics);
 
 impl<'a> Pending<'a> {
@@ -263,8 +264,8 @@ impl<L: Log> Worker<L> {
     async fn append(&mut self, mut live: Vec<Queued>, flight: Flight, attempt: u32, now: Duration, term: u64) {
         let (applied_ms, wall_ms) = (self.log.applied_ms(), self.clock.wall_ms());
         let target_ms = if self.log_clock.lock().begins(term) {
-            // Without a quorum's word nothing could be committed either. A term must not begin without: the next
-            // would step over the time it went by, and history and tokens would be as much older at once.
+            // A term must not begin without a quorum's wall clocks. The next term would jump over the difference, and
+            // history and tokens would age by that much at once. Nothing could be committed without a quorum anyway.
             match self.log.agreed_wall_ms(wall_ms).await {
                 Some(agreed_ms) => agreed_ms,
                 None if mutant::is_active(Mutant::TermBeginsUnasked) => applied_ms,
@@ -281,7 +282,7 @@ impl<L: Log> Worker<L> {
             Ok(bytes) => bytes,
             Err(fault) => return fail(live, &Failure::from(fault)),
         };
-        // Exact: at most 256.
+        // The conversion is exact, because a batch has at most 256 proposals.
         self.metrics.batch_proposals.observe(f64::from(u16::try_from(live.len()).unwrap_or(u16::MAX)));
         let (refuse, queue) = (self.refuse.clone(), self.queue.clone());
         let answer = Callback::new(move |result| settle(result, live, flight, attempt, &refuse, &queue));
@@ -319,8 +320,8 @@ impl<L: Log> Worker<L> {
         });
     }
 
-    /// Proposes a batch that came back again, after a pause. At the end nothing is tried again: what is dropped is
-    /// answered as not proposed.
+    /// Retries a refused batch after a backoff. During shutdown the batch is dropped instead, and its proposals fail as
+    /// not proposed.
     async fn retry(&mut self, refused: Refused) {
         if self.queue.is_closed() {
             return;
@@ -333,13 +334,14 @@ impl<L: Log> Worker<L> {
     }
 }
 
-/// Marks what is handed to Raft next, or sent: from here on it may happen. False if nobody waits any more.
+/// Marks the proposals as submitted, so from now on they may take effect. Removes those whose caller gave up, and
+/// returns `false` if none remain.
 fn claim(items: &mut Vec<Queued>) -> bool {
     items.retain(|item| item.ticket.claim());
     !items.is_empty()
 }
 
-/// Returns a batch that was certainly not appended.
+/// Queues a batch for retry. It must be certain that the batch was not appended.
 fn put_back(items: Vec<Queued>, flight: Flight, attempt: u32, refuse: &mpsc::Sender<Refused>) {
     if items.is_empty() {
         return;
@@ -347,11 +349,13 @@ fn put_back(items: Vec<Queued>, flight: Flight, attempt: u32, refuse: &mpsc::Sen
     for item in &items {
         item.ticket.unclaim();
     }
-    // There is a place for every batch in flight; it can only be closed, and then the tickets answer.
+    // The channel has room for every batch in flight, so this only fails if it is closed. Dropping the tickets then
+    // fails the proposals.
     drop(refuse.try_send(Refused { items, attempt, flight }));
 }
 
-/// Hands out what the leader answered, and puts back what it refused because it leads no more.
+/// Delivers the leader's results to the callers, and retries the proposals that it refused because it could not act as
+/// leader.
 fn deliver(items: Vec<Queued>, answers: Vec<Answer>, flight: Flight, attempt: u32, refuse: &mpsc::Sender<Refused>) {
     let mut back = Vec::new();
     for (item, answer) in items.into_iter().zip(answers) {
@@ -366,13 +370,13 @@ fn deliver(items: Vec<Queued>, answers: Vec<Answer>, flight: Flight, attempt: u3
     put_back(back, flight, attempt, refuse);
 }
 
-/// Exactly the bytes that `codec::encode` gives for a `Batch` of these proposals: in postcard a
-/// struct is its fields and a sequence is its length and its elements, one after another.
+/// Builds the same bytes as `codec::encode` does for a `Batch` of these proposals. This works because postcard encodes
+/// a struct as its fields in order, and a sequence as its length followed by its elements.
 fn encode_batch(proposed_at_ms: u64, wall_ms: u64, items: &[Queued]) -> Result<Vec<u8>, Fault> {
     let mut bytes = codec::encode(&(proposed_at_ms, wall_ms, items.len()))?;
     bytes.reserve_exact(items.iter().map(|item| item.encoded.len()).sum());
     for item in items {
-        // The first byte is the version, which the batch has once.
+        // Skip the version byte, which the batch has only once.
         bytes.extend_from_slice(item.encoded.get(1..).unwrap_or_default());
     }
     Ok(bytes)
@@ -394,7 +398,7 @@ fn settle(
                 let why = format!("{} outcomes for {} proposals", outcomes.len(), items.len());
                 return fail(items, &Failure::from(Fault::Invariant(why)));
             }
-            // The next batch may go while the callers are woken.
+            // Let the next batch start while the callers are woken.
             drop(flight);
             for (item, outcome) in items.into_iter().zip(outcomes) {
                 item.ticket.answer(Ok(outcome));

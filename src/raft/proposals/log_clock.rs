@@ -1,14 +1,16 @@
-//! Log time: the one clock that replicated decisions are made by.
+//! Log time: the only clock that replicated decisions use.
 //!
-//! It advances with the leader's monotonic clock and is slewed towards wall time by at most 10 %,
-//! never stepped, so a wall clock that is wrong ages nothing at once. Only when a term starts may it
-//! step, forward, to the wall clock given, which is the median of a quorum's: so time spent without a
-//! leader counts, and one member's wrong clock does not, but where two tell: the one that is behind is
-//! gone by, and the next term may step. So requests do not age by steps (`machine::idempotency`). A term
-//! has no stamp before a quorum's clocks are known: history and tokens stamped behind them would age by
-//! the whole of the next one's step.
-//! Invariants: within and across terms it never goes back; between two stamps of one term it moves
-//! by 90 to 110 % of the time passed.
+//! It advances with the leader's monotonic clock and is slewed towards wall time by at most 10 %. It never jumps within
+//! a term, so a wrong wall clock cannot expire anything suddenly.
+//!
+//! At the start of a term it may jump forward to the median of a quorum's wall clocks. So time spent without a leader
+//! counts, and one member's wrong clock does not. The exception is a quorum of two: the clock that is behind wins, and
+//! the next term may jump. That is why requests do not age by jumps (`machine::idempotency`). A term issues no
+//! timestamp until a quorum's clocks are known. Otherwise history and tokens stamped too early would age by the whole
+//! of the next term's jump.
+//!
+//! Invariants: log time never goes back, within or across terms; between two timestamps of one term it advances by 90
+//! to 110 % of the elapsed time.
 
 use std::time::Duration;
 
@@ -19,19 +21,19 @@ const SLEW_DIVISOR: i128 = 10;
 #[derive(Debug, Default)]
 pub(crate) struct LogClock {
     term: Option<u64>,
-    /// The newest log time, in microseconds so that many small steps round nothing away.
+    /// The latest log time. It is kept in microseconds so that many small steps lose nothing to rounding.
     now_us: i128,
     read_at: Duration,
 }
 
 impl LogClock {
-    /// Whether the next stamp of this term is its first.
+    /// Whether `term` has no timestamp yet.
     pub(crate) fn begins(&self, term: u64) -> bool {
         self.term != Some(term)
     }
 
-    /// Log time in ms for an entry of `term`, read at `monotonic` and `wall_ms`; never below
-    /// `applied_ms`, the time of the newest applied entry.
+    /// Returns the log time in ms for an entry of `term`, given the clock readings `monotonic` and `wall_ms`. It is
+    /// never below `applied_ms`, the time of the newest applied entry.
     pub(crate) fn stamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
         let wall_us = i128::from(wall_ms) * 1_000;
         let applied_us = i128::from(applied_ms) * 1_000;
@@ -46,14 +48,14 @@ impl LogClock {
             self.now_us = self.now_us.max(wall_us);
         }
         self.read_at = self.read_at.max(monotonic);
-        // An entry of an earlier leader, applied since, may be ahead of what this clock has seen.
+        // An earlier leader's entry that was applied in the meantime may be ahead of this clock.
         self.now_us = self.now_us.max(applied_us);
         u64::try_from(self.now_us / 1_000).unwrap_or(u64::MAX)
     }
 }
 
-/// What a quorum's wall clocks agree on: of an even number the lower of the two in the middle, because
-/// time that is missing is made up for and time that was given is not taken back.
+/// Returns the median of a quorum's wall clocks. For an even count it takes the lower middle value, because log time
+/// can catch up later but can never go back.
 pub(crate) fn median(mut walls_ms: Vec<u64>) -> Option<u64> {
     walls_ms.sort_unstable();
     walls_ms.get(walls_ms.len().checked_sub(1)? / 2).copied()
@@ -123,8 +125,8 @@ mod tests {
         for _ in 0..100_000 {
             clock.advance(Duration::from_micros(300));
         }
-        // ManualClock's wall clock moves in whole ms, so 300 us steps leave it standing: what is
-        // checked is that the log clock slows down by a tenth and no more.
+        // ManualClock's wall clock moves in whole ms, so steps of 300 us do not advance it. This checks that the log
+        // clock slows down by 10 % and no more.
         let before = stamp(&mut log, &clock, 1, 0);
         for _ in 0..10_000 {
             clock.advance(Duration::from_micros(300));

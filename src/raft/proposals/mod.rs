@@ -1,4 +1,4 @@
-//! From a proposal to a log entry: queued, packed into batches, stamped with the log time, answered.
+//! Turns proposals into log entries: queues them, batches them, stamps them with the log time and returns the results.
 
 pub(super) mod answer;
 pub(super) mod batcher;

@@ -1,13 +1,13 @@
-//! Where proposals wait for the batcher, and when the next batch goes.
+//! Queues proposals for the batcher, and decides when the next batch is sent.
 //!
-//! With nothing in flight the first proposal goes at once. While a batch is in flight a second goes
-//! as soon as it has grown as large as the one before it: so batches are not cut into smaller and
-//! smaller ones by callers that come back one by one, and the log on disk, which takes one batch
-//! after another anyway, is kept busy. A batch that would be smaller than those before lets other tasks
-//! run first, a few times: those just answered often come again. Only a push that makes a batch ready
-//! wakes the batcher.
-//! Invariants: bounded; at most two batches in flight, and one that takes long; what is left at the end answers for
-//! itself.
+//! If nothing is in flight, the first proposal is sent at once. While one batch is in flight, a second is sent as soon
+//! as it is as large as the first. This keeps batches from shrinking as callers return one by one, and it keeps the
+//! disk busy, which writes one batch at a time anyway. If a batch would be smaller than the previous ones, the queue
+//! first yields to other tasks a few times, because callers that were just answered often propose again. A push wakes
+//! the batcher only if it makes a batch ready.
+//!
+//! Invariants: the queue is bounded; at most two ordinary batches and one long command are in flight; proposals that
+//! are left at shutdown fail when they are dropped.
 
 use crate::model::{Why, limits};
 use crate::raft::proposals::turns::{Queued, Turns};
@@ -16,17 +16,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Notify;
 
-/// How often others are let run first. In turn of 0, 8, 16, 32 and 64, 16 and more took a sixth less processor time
-/// for a put of three members than 0, at 64 clients. Where nothing else runs, it is over in some ten microseconds.
+/// How many times a small batch yields before it is sent. Of 0, 8, 16, 32 and 64, values from 16 up used a sixth less
+/// CPU time per put than 0, with three members and 64 clients. On an idle member, the yields take on the order of ten
+/// microseconds.
 const GATHER_TURNS: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
     ready: Notify,
-    /// Nothing is in flight any more.
+    /// Notified when no batch is in flight any more.
     landed: Notify,
-    /// The last batch was refused, for want of a leader.
+    /// Whether the last batch was refused because there was no leader.
     refused: AtomicBool,
 }
 
@@ -35,10 +36,10 @@ struct State {
     waiting: Turns,
     closed: bool,
     batches_in_flight: usize,
-    /// One that takes long is, too.
+    /// Whether a long command is in flight. It does not count in `batches_in_flight`.
     is_long_in_flight: bool,
     proposals_in_flight: usize,
-    /// Of the last two batches, since two are in flight in turn.
+    /// The sizes of the last two batches. There are two because two batches alternate in flight.
     sizes: [usize; 2],
 }
 
@@ -53,7 +54,7 @@ impl State {
         }
     }
 
-    /// Whether there would be less in it than in one of the last two.
+    /// Whether the next batch would be smaller than one of the last two.
     fn is_small(&self) -> bool {
         self.waiting.ready() < self.sizes[0].max(self.sizes[1])
     }
@@ -82,7 +83,7 @@ impl Queue {
         if state.closed {
             return Err(Why::ShuttingDown);
         }
-        // Who has little waiting finds room whatever others have.
+        // A namespace with few queued proposals is admitted even if others have filled the queue.
         let has_much = state.waiting.len_of(item.namespace) >= limits::PROPOSAL_QUEUE_SHARE_MIN;
         if has_much && state.waiting.len() >= limits::PROPOSAL_QUEUE_MAX {
             return Err(Why::Overloaded);
@@ -96,7 +97,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Waits for the next batch. Nothing is lost if the wait is given up.
+    /// Waits for the next batch. This is cancel safe.
     pub(crate) async fn next(self: &Arc<Self>) -> (Vec<Queued>, Flight) {
         let mut turns = 0;
         loop {
@@ -121,17 +122,17 @@ impl Queue {
         }
     }
 
-    /// What came from other members and waits, in order.
+    /// Removes and returns the queued proposals that other members forwarded, in order.
     pub(crate) fn take_forwarded(&self) -> Vec<Queued> {
         self.state.lock().waiting.extract(|item| item.forwarded)
     }
 
-    /// Notes whether the last batch found a leader.
+    /// Records whether the last batch was refused because there was no leader.
     pub(crate) fn note_refused(&self, refused: bool) {
         self.refused.store(refused, Ordering::Relaxed);
     }
 
-    /// What a deadline that passes in the queue is to be blamed on.
+    /// Returns the reason to report for a proposal that times out in the queue.
     pub(crate) fn blame(&self) -> Why {
         if self.refused.load(Ordering::Relaxed) { Why::NoLeader } else { Why::Timeout }
     }
@@ -151,7 +152,7 @@ impl Queue {
         self.state.lock().closed
     }
 
-    /// Refuses all that comes and drops all that waits.
+    /// Refuses all new proposals and drops the queued ones.
     pub(crate) fn close(&self) {
         let waiting = {
             let mut state = self.state.lock();
@@ -162,7 +163,7 @@ impl Queue {
     }
 }
 
-/// A batch on its way; makes room for the next when dropped.
+/// A guard for a batch in flight. Dropping it makes room for the next batch.
 #[derive(Debug)]
 pub(crate) struct Flight {
     queue: Arc<Queue>,
@@ -212,7 +213,7 @@ mod tests {
         (Queued { encoded, deadline: Duration::MAX, ticket, forwarded: false, namespace: 0, is_long: false }, waiting)
     }
 
-    /// What goes now, or as soon as others have run.
+    /// Returns the batch that is ready now or after the queue's yields, if any.
     fn next(queue: &Arc<Queue>) -> Option<(Vec<Queued>, Flight)> {
         let mut next = pin!(queue.next());
         (0..=GATHER_TURNS).find_map(|_| next.as_mut().now_or_never())

@@ -1,8 +1,10 @@
-//! Whose turn it is: proposals wait by namespace, and where several have some, each gets as much of the log as the others.
+//! Fair queueing of proposals. Each namespace has its own queue, and busy namespaces take turns so that each gets an
+//! equal share of the log.
 //!
-//! Invariants: those of one namespace go in the order in which they came; nothing waits while there is room; who sends
-//! much, or what is large, waits for the turns of others, and never the other way round. What takes long to apply goes
-//! alone, and one at a time: its namespace rests until it is applied, and so does one whose next is as long.
+//! Invariants: a namespace's proposals stay in arrival order; nothing waits while the batch has room; a namespace that
+//! sends many or large proposals waits for the others' turns, never the reverse. A long command goes in a batch of its
+//! own, and only one is in flight. Its namespace is paused until it is applied, as is any namespace whose next command
+//! is long too.
 
 use super::answer::Ticket;
 use crate::model::{NamespaceId, limits};
@@ -10,9 +12,9 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// What a turn is worth: some dozens of small proposals.
+/// The credit that a namespace gets per turn: enough for a few dozen small proposals.
 const TURN_BYTES: i64 = 16 << 10;
-/// What a proposal costs besides its bytes.
+/// The fixed cost of a proposal, on top of its size.
 const PROPOSAL_BYTES: i64 = 256;
 
 /// A proposal that waits for its batch.
@@ -20,31 +22,31 @@ const PROPOSAL_BYTES: i64 = 256;
 pub(crate) struct Queued {
     /// `codec::encode` of the proposal.
     pub(crate) encoded: Bytes,
-    /// On the monotonic clock.
+    /// The deadline on the monotonic clock.
     pub(crate) deadline: Duration,
     pub(crate) ticket: Ticket,
-    /// It came from another member, so it is proposed here or not at all.
+    /// Whether another member forwarded it. If so, it is never forwarded again.
     pub(crate) forwarded: bool,
-    /// The namespace whose turn it uses.
+    /// The namespace that is charged for it.
     pub(crate) namespace: NamespaceId,
-    /// It takes long to apply. Its namespace waits until it is applied, while other namespaces go on.
+    /// Whether it takes long to apply. If so, its namespace waits until it is applied, while other namespaces go on.
     pub(crate) is_long: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     lines: BTreeMap<NamespaceId, Line>,
-    /// Those with something waiting; the next is in front.
+    /// The namespaces that have queued proposals, in the order of their turns.
     order: VecDeque<NamespaceId>,
     waiting: usize,
-    /// Those that have no turn until what takes long is applied.
+    /// The namespaces that are paused until the long command is applied.
     resting: BTreeSet<NamespaceId>,
 }
 
 #[derive(Debug, Default)]
 struct Line {
     items: VecDeque<Queued>,
-    /// What is left of its turns; below 0 it has had more than it was due.
+    /// The credit left from this namespace's turns. It is negative if the namespace has used more than its share.
     credit: i64,
 }
 
@@ -57,7 +59,7 @@ impl Turns {
         self.waiting
     }
 
-    /// How many may have their turn.
+    /// Returns the number of queued proposals in namespaces that are not paused.
     pub(super) fn ready(&self) -> usize {
         self.waiting - self.resting.iter().map(|namespace| self.len_of(*namespace)).sum::<usize>()
     }
@@ -75,7 +77,8 @@ impl Turns {
         self.waiting += 1;
     }
 
-    /// What goes into one entry of the log: at least one, but where all rest from now on.
+    /// Takes the proposals for one log entry. Returns at least one, unless all namespaces with proposals are now
+    /// paused.
     pub(super) fn take(&mut self) -> Vec<Queued> {
         let mut taken = Vec::with_capacity(self.waiting.min(limits::BATCH_PROPOSALS_MAX));
         let mut bytes = 0;
@@ -101,7 +104,7 @@ impl Turns {
                 let is_full = taken.len() >= limits::BATCH_PROPOSALS_MAX
                     || !taken.is_empty() && bytes + item.encoded.len() > limits::BATCH_BYTES_MAX;
                 if is_full {
-                    // It is the first of the next, too, for what it has not had.
+                    // This namespace stays in front, so it continues its turn in the next batch.
                     return taken;
                 }
                 bytes += item.encoded.len();
@@ -121,7 +124,7 @@ impl Turns {
         taken
     }
 
-    /// What took long is applied, or will not be.
+    /// Resumes the paused namespaces, once the long command is applied or has failed.
     pub(super) fn rested(&mut self) {
         for namespace in std::mem::take(&mut self.resting) {
             match self.lines.get(&namespace) {
@@ -131,7 +134,7 @@ impl Turns {
         }
     }
 
-    /// Takes out those that are meant, in order.
+    /// Removes and returns the proposals that match the predicate, in order.
     pub(super) fn extract(&mut self, is_meant: impl Fn(&Queued) -> bool) -> Vec<Queued> {
         let all = std::mem::take(self);
         self.resting.clone_from(&all.resting);
@@ -164,7 +167,7 @@ mod tests {
         Queued { encoded, deadline: Duration::MAX, ticket, forwarded: false, namespace, is_long: false }
     }
 
-    /// How many of each are in the next entry.
+    /// Takes the next batch and counts its proposals per namespace.
     fn next(turns: &mut Turns) -> Vec<(NamespaceId, usize)> {
         let mut counts = BTreeMap::new();
         turns.take().iter().for_each(|item| *counts.entry(item.namespace).or_default() += 1);

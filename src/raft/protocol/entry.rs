@@ -1,8 +1,8 @@
-//! The bytes of one log entry, as the write-ahead log keeps them.
+//! The encoding of one log entry in the write-ahead log.
 //!
-//! version (1 byte), payload kind (1), term (8), node (8), index (8), payload; integers
-//! little-endian. A batch's payload is its encoded bytes, unchanged; a membership is `model::codec`.
-//! Decoding never panics and copies nothing of a batch.
+//! Layout: version (1 byte), payload kind (1), term (8), node (8), index (8), payload. Integers are little-endian. A
+//! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `model::codec`. Decoding never
+//! panics and does not copy a batch.
 
 use crate::model::{Fault, LogPosition, codec};
 use crate::raft::protocol::types::{LogBatch, LogId, Types, log_id, position};
@@ -19,7 +19,7 @@ const BATCH: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
 /// # Errors
-/// Only if a membership cannot be encoded, which is a fault of ours.
+/// Only if a membership cannot be encoded, which would be a bug.
 pub(crate) fn encode(entry: &Entry) -> Result<Bytes, Fault> {
     Ok(match &entry.payload {
         EntryPayload::Blank => join(BLANK, &entry.log_id, &[]),
@@ -40,7 +40,7 @@ fn join(kind: u8, log_id: &LogId, payload: &[u8]) -> Bytes {
 }
 
 /// # Errors
-/// A fault for anything `encode` did not make.
+/// A fault for any bytes that `encode` did not produce.
 pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
     let (kind, log_id) = header(bytes)?;
     let payload = bytes.slice(HEADER_BYTES..);
@@ -53,7 +53,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
     Ok(Entry { log_id, payload })
 }
 
-/// The log id alone, without looking at the payload.
+/// Decodes only the log id and ignores the payload.
 pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Fault> {
     header(bytes).map(|(_, log_id)| log_id)
 }

@@ -1,6 +1,6 @@
-//! What tells one data directory of a member from every other: a part of the membership.
+//! The incarnation identifies a member's data directory. It is stored in the membership.
 //!
-//! Invariant: what former releases wrote keeps its bytes and its meaning.
+//! Invariant: values written by earlier releases keep their bytes and their meaning.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -8,22 +8,23 @@ use std::fmt;
 const KEY: u128 = 1 << 127;
 const TO_VOTE: u128 = 1 << 126;
 
-/// Nothing until the member has joined. Then a hash of the key in its data directory; or a number of 64 bits that was
-/// drawn with the directory, for who joined when members had no keys.
+/// Identifies a member's data directory. It is zero until the member has joined, and then a hash of the key in that
+/// directory. Members that joined before there were keys have a random 64-bit number instead, chosen when the directory
+/// was created.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation(pub u128);
 
 impl Incarnation {
-    /// Of who has not joined yet.
+    /// The incarnation of a member that has not joined yet.
     pub const EXPECTED: Self = Self(0);
 
-    /// By the key's hash, which has 126 bits.
+    /// Builds an incarnation from the 126-bit hash of a member's key.
     #[must_use]
     pub fn of_key(hash: u128) -> Self {
         Self(hash | KEY)
     }
 
-    /// The key's hash, if members know it.
+    /// Returns the hash of the member's key, or `None` if the incarnation is not based on a key.
     #[must_use]
     pub fn key(self) -> Option<u128> {
         (self.0 & KEY != 0).then_some(self.0 & !(KEY | TO_VOTE))
@@ -34,7 +35,7 @@ impl Incarnation {
         self.without_vote() == Self::EXPECTED
     }
 
-    /// A learner that is to vote as soon as it has caught up.
+    /// Returns a copy with the flag that promotes this learner to a voter once it has caught up.
     #[must_use]
     pub fn to_vote(self) -> Self {
         Self(self.0 | TO_VOTE)
@@ -45,7 +46,7 @@ impl Incarnation {
         self.0 & TO_VOTE != 0
     }
 
-    /// Whether it is the same data directory.
+    /// Whether both identify the same data directory. Ignores the promotion flag.
     #[must_use]
     pub fn is(self, other: Self) -> bool {
         self.without_vote() == other.without_vote()

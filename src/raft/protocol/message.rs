@@ -1,6 +1,7 @@
-//! What members say to each other.
+//! The messages that members exchange.
 //!
-//! Invariant: what a released member sends or understands keeps its bytes; variants are only ever appended.
+//! Invariant: messages that a released version sends or understands keep their bytes, so variants are only ever
+//! appended.
 
 use crate::model::LogPosition;
 use crate::model::namespace::{DEFAULT_ID, NamespaceId};
@@ -10,60 +11,63 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::{Deserialize, Serialize};
 
-/// One request of `Transport::call`. Times are what is left of a deadline.
+/// A request sent with `Transport::call`. `remaining_ms` is the time left until the caller's deadline.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
-    /// An append of nothing.
+    /// An append without entries.
     Heartbeat(AppendEntriesRequest<Types>),
-    /// To the leader: answered by `Vec<Answer>`.
+    /// Forwards proposals to the leader. Response: `Vec<Answer>`.
     Propose(Vec<Forwarded>),
-    /// To the leader: answered by `Result<u64, Failure>`, up to where to apply before reading.
+    /// Asks the leader for the index to apply before a read. Response: `Result<u64, Failure>`.
     ReadIndex {
         remaining_ms: u64,
     },
-    /// To the leader: a question of a layer above, answered by `Result<Bytes, Failure>`.
+    /// A higher layer's question to the leader. Response: `Result<Bytes, Failure>`.
     Ask {
         question: Bytes,
         remaining_ms: u64,
     },
-    /// Answered by the wall clock in ms.
+    /// Asks for the member's wall clock. Response: the time in ms.
     WallClock,
-    /// To the leader: answered by `Result<MemberId, Failure>`.
+    /// Asks the leader for a membership change. Response: `Result<MemberId, Failure>`.
     Change {
         change: Change,
         remaining_ms: u64,
     },
-    /// To the leader: answered by `Option<Vec<MemberState>>`, none if it does not lead.
+    /// Asks the leader for the state of all members. Response: `Option<Vec<MemberState>>`, `None` if the receiver does
+    /// not lead.
     Members,
-    /// Answered by `About`.
+    /// Asks a member to describe itself. Response: `About`.
     About,
-    /// Whether that term is the latest heard of: answered by `bool`.
+    /// Asks whether the receiver has seen no term later than this one. Response: `bool`.
     IsLatestTerm(u64),
-    /// To whom the lead is to be offered: answered by whether it would take it.
+    /// Asks a voter whether it would accept a leadership transfer. Response: `bool`.
     WouldLead,
-    /// Whether there is such a member: answered by `Option<bool>`, none if the one asked does not lead.
+    /// Asks whether a member with this id exists. Response: `Option<bool>`, `None` if the receiver does not lead.
     IsMember(MemberId),
-    /// The hash of the state at that entry: answered by `Option<u128>`, none if it is not known.
+    /// Asks for the hash of the state at this entry. Response: `Option<u128>`, `None` if the hash is unknown.
     StateHash(LogPosition),
-    /// What a comparison of states came to: answered by nothing.
+    /// Delivers the result of a state comparison. The response is empty.
     Verdict(Verdict),
-    /// A snapshot of at least that entry, please: answered by `Result<(), Failure>` once it was taken over.
+    /// Asks the receiver to send member `to` a snapshot that reaches at least entry `at_least`. Response: `Result<(),
+    /// Failure>`, once the snapshot is installed.
     SendImage {
         to: MemberId,
         at_least: u64,
         remaining_ms: u64,
     },
-    /// The staged backup of that digest, please: answered by `Result<bool, Failure>`, whether it was there.
+    /// Asks the receiver to send member `to` the staged backup with this digest. Response: `Result<bool, Failure>`,
+    /// whether the receiver had it.
     SendStaged {
         to: MemberId,
         digest: [u8; 32],
     },
-    /// A question of a layer above for any member: answered by `Option<Bytes>`, none if it has no answer.
+    /// A higher layer's question to any member. Response: `Option<Bytes>`, `None` if it has no answer.
     AskAny(Bytes),
-    /// As `ReadIndex`, from a member that had heard of no later term than this when it asked.
+    /// Like `ReadIndex`, from a member that had seen no term later than `term` when it asked.
     ReadIndexFor {
         id: MemberId,
         term: u64,
@@ -71,7 +75,7 @@ pub(crate) enum Call {
     },
 }
 
-/// A proposal on its way to the leader.
+/// A proposal that a follower forwards to the leader.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Forwarded {
     pub(crate) remaining_ms: u64,
@@ -81,15 +85,15 @@ pub(crate) struct Forwarded {
 
 pub(crate) type Meta = openraft::alias::SnapshotMetaOf<Types>;
 
-/// One change.
+/// A membership change or a leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// A member without a data directory yet, under this number.
+    /// Adds a member that has no data directory yet, under this id.
     Add {
         id: MemberId,
         member: Member,
     },
-    /// A member that introduces itself: as the one that was added under its name, or as a new learner.
+    /// Admits a joining member, either as the member that was added under its name or as a new learner.
     TakeIn {
         id: MemberId,
         member: Member,
@@ -100,7 +104,7 @@ pub enum Change {
         peer_url: Option<String>,
         client_url: Option<String>,
     },
-    /// A learner that is at most `max_lag` entries behind, or will be within the wait.
+    /// Promotes a learner that is at most `max_lag` entries behind, or gets there within `wait_ms`.
     Promote {
         id: MemberId,
         max_lag: u64,
@@ -110,18 +114,18 @@ pub enum Change {
         id: MemberId,
         force: bool,
     },
-    /// A learner takes a voter's place, in one change.
+    /// Replaces a voter with a learner in a single change.
     Replace {
         old: MemberId,
         new: MemberId,
         max_lag: u64,
         wait_ms: u64,
     },
-    /// Leadership goes to this voter, or to the one that is furthest.
+    /// Transfers leadership to this voter or, if `None`, to the most up-to-date one.
     Lead {
         to: Option<MemberId>,
     },
-    /// From now on a member is known by a key, instead of what it was known by.
+    /// Changes a member's incarnation, so that it is identified by a key from now on.
     Rekey {
         id: MemberId,
         from: Incarnation,
@@ -129,61 +133,61 @@ pub enum Change {
     },
 }
 
-/// What the leader knows of a member.
+/// A member's replication state, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberState {
     pub id: MemberId,
     pub member: Member,
     pub voter: bool,
     pub leads: bool,
-    /// Up to where its log is known to be the leader's.
+    /// The last index at which the member's log is known to match the leader's.
     pub matched: Option<u64>,
-    /// Entries that it lacks.
+    /// The number of entries that the member lacks.
     pub lag: u64,
-    /// Since it was heard of.
+    /// The time since the leader last heard from the member.
     pub last_contact_ms: Option<u64>,
     pub in_reach: bool,
 }
 
-/// What a member says of itself.
+/// What a member reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
     pub version: String,
     pub leads: bool,
     pub applied: Option<u64>,
-    /// Bytes of its data directory.
+    /// The size of the member's data directory.
     pub db_bytes: u64,
 }
 
-/// What a comparison comes to, for one member.
+/// The result of a state comparison for one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Verdict {
-    /// Its state at this index is the majority's.
+    /// The member's state at this index matches the majority's.
     Agreed {
         at: u64,
     },
     Undecided,
     Outvoted {
-        /// Who has the majority's.
+        /// The members that have the majority's state.
         sound: Vec<MemberId>,
     },
 }
 
-/// What the receiver is to do with it.
+/// What the receiver should do with a snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Purpose {
-    /// A leader's, for a follower that is behind its log. Answered by a `SnapshotResponse`.
+    /// Install the leader's snapshot on a follower that is behind the leader's log. Response: `SnapshotResponse`.
     Install(Vote),
-    /// For a member whose state was found to differ from the others'. Answered by nothing.
+    /// Replace the state of a member that has diverged. The response is empty.
     Repair,
-    /// A backup that is to be put in the place of the state later. Answered by `Result<(), Failure>`.
+    /// Stage a backup that will replace the state later. Response: `Result<(), Failure>`.
     Stage,
-    /// As `Stage`, in the place of this namespace alone.
+    /// Like `Stage`, but the backup replaces only this namespace.
     StageIn(NamespaceId),
 }
 
 impl Purpose {
-    /// Whose place a backup is to take.
+    /// Returns the namespace that a staged backup replaces, or `None` for other purposes.
     pub(crate) fn staged_for(&self) -> Option<NamespaceId> {
         match self {
             Self::Stage => Some(DEFAULT_ID),
@@ -193,7 +197,7 @@ impl Purpose {
     }
 }
 
-/// What a snapshot's stream begins with. The answer is how many bytes of the file are there already.
+/// The first message of a snapshot stream. The response is the number of bytes that the receiver already has.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Head {
     pub(crate) purpose: Purpose,

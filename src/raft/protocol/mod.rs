@@ -1,5 +1,5 @@
-//! What members say to each other, and in which words: openraft's types as they are used here, log entries,
-//! messages, and the transport that carries them.
+//! The protocol between members: our openraft types, the encoding of log entries, the messages, and the transport that
+//! carries them.
 
 pub(super) mod entry;
 pub(super) mod incarnation;

@@ -1,4 +1,4 @@
-//! The way between members, which others implement: opaque bytes, on lanes of their own.
+//! The transport between members, which other modules implement. It carries opaque bytes on separate lanes.
 
 use crate::raft::protocol::types::{Member, MemberId};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 use thiserror::Error;
 
-/// Kept apart so that a bulk append or a snapshot never delays a heartbeat or a vote.
+/// A class of traffic. Lanes are separate so that a large append or a snapshot never delays a heartbeat or a vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     Append,
@@ -18,10 +18,10 @@ pub enum Lane {
 
 #[derive(Debug, Clone, Error)]
 pub enum TransportError {
-    /// It was certainly not sent, and may be tried again; worth a pause.
+    /// The request was certainly not sent. It may be retried, preferably after a pause.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// It may have been sent, and whether it was acted on is unknown.
+    /// The request may have been sent, and it is unknown whether the peer acted on it.
     #[error("{0}")]
     Failed(String),
 }
@@ -42,7 +42,7 @@ pub struct Peer {
 /// Moves bytes between members. A request's bytes go to the peer's `Responder::answer` or
 /// `Responder::answer_stream`.
 pub trait Transport: Debug + Send + Sync + 'static {
-    /// One request and its answer, within `timeout`.
+    /// Sends one request and waits up to `timeout` for the response.
     fn call(
         &self,
         peer: Peer,
@@ -51,8 +51,8 @@ pub trait Transport: Debug + Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 
-    /// Requests and their answers, in order; the answers end when the requests have ended and been
-    /// answered, or at an error. `timeout` bounds a pause, not the stream.
+    /// Sends a stream of requests and returns their responses in order. The responses end after the last request is
+    /// answered, or at an error. `timeout` limits a pause, not the whole stream.
     fn stream(
         &self,
         peer: Peer,
@@ -61,13 +61,13 @@ pub trait Transport: Debug + Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Answers, TransportError>>;
 
-    /// A leader has refused a call of this member, since it is none any more.
+    /// Whether a leader has refused a call because this member was removed from the cluster.
     fn was_removed(&self) -> bool {
         false
     }
 }
 
-/// The transport of a member that has no peers: nobody is reachable.
+/// The transport of a member that has no peers. Every call fails as unreachable.
 #[derive(Debug, Default)]
 pub struct NoPeers;
 

@@ -1,7 +1,7 @@
-//! The types openraft is instantiated with, and the conversions between its words and the model's.
+//! The types that openraft is instantiated with, and the conversions between its types and the model's.
 //!
-//! Invariants: an entry's payload is a batch's encoded bytes, never decoded before apply. Nothing
-//! here leaves `raft`, except `Member` and `MemberId`.
+//! Invariants: an entry's payload is a batch's encoded bytes, which are never decoded before apply. Only `Member` and
+//! `MemberId` are exported from `raft`.
 
 use crate::machine;
 use crate::model::LogPosition;
@@ -14,24 +14,24 @@ use openraft::{EntryPayload, RaftTypeConfig};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::{self, Debug};
 
-/// Members are numbered once and a number is never used again.
+/// A member's id. It is assigned once and never reused.
 pub type MemberId = u64;
 
-/// What every member knows of a member: it is part of the replicated membership.
+/// A member's entry in the replicated membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub name: String,
     pub peer_url: String,
     pub client_url: String,
-    /// A wiped member comes back as another.
+    /// Identifies the member's data directory. A member whose data was wiped gets a different one.
     pub incarnation: Incarnation,
 }
 
-/// Raft over encoded batches.
+/// openraft's type configuration. Log entries carry encoded batches.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Types;
 
-// By hand, because openraft's macro cannot name a responder of one's own.
+// Implemented by hand, because openraft's macro does not accept a custom responder.
 impl RaftTypeConfig for Types {
     type D = LogBatch;
     type R = Outcomes;
@@ -59,8 +59,9 @@ pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Vote = VoteOf<Types>;
 pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 
-/// How openraft answers a write: by calling one closure, wherever it finishes the write. So a batch costs one
-/// allocation, and no task or channel stands between apply and the waiters. Dropped uncalled if Raft ends first.
+/// The responder for a write: a closure that openraft calls wherever it finishes the write. A batch therefore costs one
+/// allocation, with no task or channel between apply and the waiters. It is dropped without being called if Raft stops
+/// first.
 pub(crate) struct Callback<T>(Box<dyn FnOnce(T) + Send>);
 
 impl<T> Callback<T> {
@@ -99,12 +100,12 @@ impl fmt::Display for LogBatch {
     }
 }
 
-/// What apply answered to each proposal of a batch, in order; empty for other entries.
+/// The result of applying each proposal of a batch, in order. It is empty for entries that are not batches.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes(pub(crate) Vec<machine::Outcome>);
 
-// openraft asks for serde on the response type because its client-write answer can be sent over a
-// wire. Ours never is: outcomes go to the waiters in this process.
+// openraft requires serde on the response type, because a client-write response could be sent over the network. Ours
+// never is: outcomes go to the waiters in this process.
 impl Serialize for Outcomes {
     fn serialize<S: Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
         Err(serde::ser::Error::custom("outcomes stay in the process"))

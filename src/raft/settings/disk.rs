@@ -1,26 +1,28 @@
-//! Since when the log's disk has not answered: whoever serves asks it, so that a stalled member refuses at once.
+//! Tracks how long the log's disk has not responded. Request handlers check it, so a stalled member refuses requests at
+//! once.
 
 use crate::env::Clock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// A cheap handle, shared with the observer of the log's writes.
+/// Detects a stalled disk. It is cheap to clone, and is shared with the observer of the log's writes.
 #[derive(Debug, Clone)]
 pub struct DiskStall(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     clock: Arc<dyn Clock>,
-    /// When the outstanding write began, in nanoseconds and never 0; 0 if there is none.
+    /// When the outstanding write began, in nanoseconds (at least 1), or 0 if there is none.
     begun: AtomicU64,
     after: Duration,
-    /// In milliseconds; 0 means never.
+    /// How long a stall may last before the process aborts. 0 means never.
     abort_after_ms: AtomicU64,
 }
 
 impl DiskStall {
-    /// A write outstanding for `after` is a stall; `abort_after`, if any, ends the process.
+    /// A write that is outstanding for `after` counts as a stall. One that is outstanding for `abort_after` ends the
+    /// process.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, after: Duration, abort_after: Option<Duration>) -> Self {
         let stall = Self(Arc::new(Inner { clock, begun: AtomicU64::new(0), after, abort_after_ms: AtomicU64::new(0) }));
@@ -28,7 +30,7 @@ impl DiskStall {
         stall
     }
 
-    /// Takes effect also on a stall that is going on.
+    /// Changes the abort limit. It also applies to a stall that is in progress.
     pub fn set_abort_after(&self, abort_after: Option<Duration>) {
         let millis = abort_after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX).max(1));
         self.0.abort_after_ms.store(millis, Ordering::Relaxed);
@@ -41,13 +43,13 @@ impl DiskStall {
         }
     }
 
-    /// The log's writer turns to the disk. Writes come one after another, never two at once.
+    /// Records the start of a write to the log's disk. Writes never overlap.
     pub fn write_began(&self) {
         let now = u64::try_from(self.0.clock.monotonic().as_nanos()).unwrap_or(u64::MAX);
         self.0.begun.store(now.max(1), Ordering::Relaxed);
     }
 
-    /// The disk has answered.
+    /// Records that the write has completed.
     pub fn write_ended(&self) {
         self.0.begun.store(0, Ordering::Relaxed);
     }
@@ -57,7 +59,7 @@ impl DiskStall {
         self.0.after
     }
 
-    /// For how long a write has been outstanding, if that is a stall.
+    /// Returns how long the current write has been outstanding, if that is long enough to be a stall.
     #[must_use]
     pub fn stalled(&self) -> Option<Duration> {
         match self.0.begun.load(Ordering::Relaxed) {

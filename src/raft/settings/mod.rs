@@ -1,4 +1,4 @@
-//! What one member is set to, and how openraft is set up for it, and why.
+//! A member's consensus options, and the openraft configuration that is built from them.
 
 mod disk;
 
@@ -11,20 +11,20 @@ use openraft::{Config, SnapshotPolicy};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Entries in one message to a follower; bytes are bounded by the log store.
+/// The maximum number of entries in one message to a follower. The log store limits their size.
 const APPEND_ENTRIES_MAX: u64 = 256;
-/// A follower this many entries behind the log's start is sent a snapshot: far above what is kept
-/// between two snapshots, so that only what is purged decides.
+/// The lag, in entries, at which openraft would send a follower a snapshot. It is far more than the log holds between
+/// two snapshots, so a follower only gets one if the entries it needs are purged.
 const LAG_ENTRIES: u64 = 1 << 40;
 
-/// Before a follower is tried again: one that has taken in a snapshot, or is back, waits for that.
+/// The backoff before retrying a follower. A follower that has just installed a snapshot or come back waits this long.
 const BACKOFF: &str = "50ms 100ms ..200ms";
 
 /// One member's settings.
 #[derive(Debug, Clone)]
 pub struct Options {
     pub id: MemberId,
-    /// The cluster that snapshots must be of.
+    /// The cluster that snapshots must belong to.
     pub cluster_id: u64,
     pub heartbeat: Duration,
     pub election_min: Duration,
@@ -32,7 +32,7 @@ pub struct Options {
     /// A snapshot is taken when the log has grown by this much since the last one, or by half of
     /// the last snapshot's size if that is more.
     pub snapshot_log_bytes: u64,
-    /// Tells whether the log's disk hangs; `None`: nobody looks.
+    /// Detects whether the log's disk hangs. `None` disables the watchdog.
     pub disk: Option<DiskStall>,
     /// A planted bug, for the tests that must find it.
     pub mutant: Option<Mutant>,
@@ -65,15 +65,16 @@ pub(crate) fn build(options: &Options) -> Result<Arc<Config>, Fault> {
         max_payload_entries: APPEND_ENTRIES_MAX,
         replication_lag_threshold: LAG_ENTRIES,
         backoff: BACKOFF.into(),
-        // Snapshots are triggered by bytes of log, and the log is purged up to the second-newest
-        // verified snapshot: both by `snapshots`, so openraft must do neither by itself.
+        // `snapshots` triggers snapshots by log size, and purges the log up to the second-newest verified snapshot. So
+        // openraft must do neither by itself.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A restarted leader must win an election: its lease and what others saw are unknown.
+        // A restarted leader must win a new election, because it knows neither its lease nor what other members have
+        // seen.
         enable_leader_restore: Some(false),
         quorum_loss_probe_interval: Some(2 * election_max_ms),
-        // A member that lost its log must not be fed anew under its old name.
+        // A member that lost its log must not be replicated to again under its old identity.
         allow_log_reversion: None,
         ..Config::default()
     };

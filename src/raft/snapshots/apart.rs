@@ -1,4 +1,4 @@
-//! The state of one namespace in a file of its own, which goes when it has been read.
+//! Exports one namespace's state to a temporary file, which is removed once it has been read.
 
 use crate::env::give_way;
 use crate::model::{Fault, NamespaceId, Revision, codec};
@@ -8,7 +8,8 @@ use crate::storage::snapshot::{RawSnapshot, SnapshotMeta};
 use std::sync::Arc;
 
 impl Snapshots {
-    /// `None`: there is no such namespace.
+    /// Writes one namespace to its own file and returns the file with its revision. Returns `None` if the namespace
+    /// does not exist.
     pub(crate) async fn write_apart(
         self: &Arc<Self>,
         applier: &Applier,

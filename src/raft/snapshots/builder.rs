@@ -1,4 +1,4 @@
-//! Writing a snapshot while applies go on.
+//! Writes a snapshot while entries continue to be applied.
 
 use crate::machine::Images;
 use crate::model::{Fault, codec};
@@ -15,7 +15,7 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use std::io;
 use std::sync::Arc;
 
-/// A snapshot on its way to the store.
+/// Writes one snapshot to the store.
 pub(crate) struct Builder {
     snapshots: Arc<Snapshots>,
     applier: Arc<Applier>,
@@ -43,8 +43,8 @@ impl Builder {
             }
             Ok(None) => {}
             Err(fault) => {
-                // The log is still whole: nothing is lost, and the next attempt comes when it has
-                // grown a little more. For openraft, the snapshot there is remains the newest.
+                // Nothing is lost, because the log is still complete. The next attempt comes when it has grown a little
+                // more. Until then openraft keeps using the previous snapshot.
                 tracing::warn!(%fault, at, "snapshot not written");
                 *self.snapshots.failure.lock() = Some(fault.to_string());
                 self.snapshots.tail.end(false);
@@ -66,7 +66,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 }
 
 impl Snapshots {
-    /// Pins the state as it is applied now.
+    /// Returns a builder for a snapshot of the state that is applied now.
     pub(crate) fn builder(self: &Arc<Self>, applier: &Arc<Applier>) -> Result<Builder, Fault> {
         Ok(Builder { snapshots: self.clone(), applier: applier.clone(), work: self.pin(applier)? })
     }
@@ -76,7 +76,7 @@ impl Snapshots {
         Builder { snapshots: self.clone(), applier: applier.clone(), work: None }
     }
 
-    /// `None` if nothing is applied.
+    /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied.
     fn pin(&self, applier: &Applier) -> Result<Option<Work>, Fault> {
         let machine = applier.machine();
         let Some(at) = machine.applied() else { return Ok(None) };

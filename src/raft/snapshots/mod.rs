@@ -1,10 +1,10 @@
-//! Snapshots: when one is taken, how it is written while applies go on, how one from a leader comes
-//! in, and how far the log may be purged.
+//! Snapshots: when one is taken, how it is written while entries continue to be applied, how one is received from a
+//! leader, and how far the log may be purged.
 //!
-//! Invariants: a snapshot is published only after the log before it is durable on this disk; the log
-//! is purged only up to the second-newest snapshot that was verified in this run; a snapshot that
-//! cannot be written costs an alarm, never the log. A received one replaces the machine only after
-//! it is published. What is in a snapshot is the machine's affair, how it lies on disk `storage`'s.
+//! Invariants: a snapshot is published only after the log up to it is durable on this disk; the log is purged only up
+//! to the second-newest snapshot that this process has verified; a snapshot that cannot be written raises an alarm and
+//! never loses log entries; a received snapshot replaces the state machine only after it is published. The state
+//! machine defines a snapshot's contents, and `storage` its layout on disk.
 
 mod apart;
 mod builder;
@@ -36,17 +36,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// Blocks read ahead of the machine that is restored from them.
+/// How many blocks are read ahead while the state machine is restored.
 const READ_AHEAD_BLOCKS: usize = 16;
 
-/// At most this long is waited for that.
+/// How long `renew` waits for a fresh snapshot.
 const RENEWAL_MAX: Duration = Duration::from_secs(15);
 
-/// Steps from the log that the first member lets grow between snapshots to twice that.
+/// The number of steps between the first member's snapshot threshold and twice that threshold.
 const STEPS: u64 = 8;
 
-/// Each member lets its log grow by a different part of what it may, so that their snapshots fall apart: a write
-/// waits for a majority of the members, and most of these write none then.
+/// Returns how far this member's log may grow between snapshots. The threshold differs per member, so that members
+/// write their snapshots at different times. A write waits for a majority, most of which is then not busy with a
+/// snapshot.
 fn tail_max(usual: u64, voters_before: usize) -> u64 {
     let steps = u64::try_from(voters_before).unwrap_or(u64::MAX).min(STEPS);
     usual.saturating_add(usual / STEPS * steps)
@@ -63,13 +64,13 @@ pub(crate) struct Snapshots {
     metrics: Metrics,
     current: Mutex<Option<Local>>,
     tail: Arc<Tail>,
-    /// The tail after which a snapshot is taken.
+    /// The number of bytes applied since the last snapshot that triggers the next one.
     tail_max: AtomicU64,
     due: Notify,
     newest: watch::Sender<Option<LogPosition>>,
-    /// The state that would be written is in doubt.
+    /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
     suspect: AtomicBool,
-    /// Why the last one could not be written.
+    /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
     partial: Mutex<Option<Partial>>,
     staging: Staging,
@@ -82,7 +83,7 @@ pub(crate) struct Local {
     stored: SnapshotSummary,
 }
 
-/// A file that broke off.
+/// A partly received snapshot file, kept so that its transfer can resume.
 #[derive(Debug)]
 pub(crate) struct Partial {
     digest: [u8; 32],
@@ -90,12 +91,12 @@ pub(crate) struct Partial {
     import: SnapshotImport,
 }
 
-/// What is staged here.
+/// Tracks the backups that are staged on this member.
 #[derive(Debug)]
 pub(crate) struct Staging {
-    /// A file that an entry names and that is not here.
+    /// A file that a log entry refers to and that this member lacks.
     pub(crate) wanted: watch::Sender<Option<Digest>>,
-    /// Which entry activated a file.
+    /// The index of the log entry that activated each file.
     pub(crate) activated: Mutex<BTreeMap<Digest, u64>>,
 }
 
@@ -105,7 +106,7 @@ impl Default for Staging {
     }
 }
 
-/// Who built a snapshot, kept in its file: one that this member did not build came from a leader.
+/// The member that built a snapshot, stored in its file. A snapshot that this member did not build came from a leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BuiltBy(pub(crate) MemberId);
 
@@ -145,8 +146,8 @@ impl Snapshots {
         })
     }
 
-    /// The machine of the newest snapshot that verifies, or an empty one. The last says whether that
-    /// snapshot came from a leader.
+    /// Restores the state machine from the newest snapshot that verifies, or creates an empty one. Also returns whether
+    /// that snapshot came from a leader.
     pub(crate) async fn restore_newest(self: &Arc<Self>) -> Result<(Restored, bool), Fault> {
         let this = self.clone();
         self.blocking(move || {
@@ -171,7 +172,7 @@ impl Snapshots {
         .await
     }
 
-    /// An empty store. Its threads have the priority of the one that makes it.
+    /// Creates an empty block store. Its threads inherit the priority of the calling thread.
     pub(crate) fn new_store(&self) -> Result<Arc<BlockStore>, Fault> {
         (self.restorer.new_store)()
     }
@@ -192,7 +193,7 @@ impl Snapshots {
         Ok((Restored { machine, store }, Local { meta, stored }))
     }
 
-    /// The machine of a file, over an empty store.
+    /// Loads a state machine from a snapshot file into an empty store.
     pub(crate) fn load(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
         let file = reader.bytes();
         let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
@@ -200,7 +201,7 @@ impl Snapshots {
         Ok(Restored { machine, store })
     }
 
-    /// The machines of a file, beside those that serve.
+    /// Loads state machines from a snapshot file into the store of those that are serving.
     fn load_beside(&self, reader: SnapshotReader, applier: &Applier) -> Result<Restored, Fault> {
         let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
         let machine = Machines::restore_beside(&applier.reader(), &self.restorer.machine, blocks)?;
@@ -211,7 +212,7 @@ impl Snapshots {
         &self.staging
     }
 
-    /// Has a snapshot taken soon, whatever the log's size.
+    /// Requests a snapshot, regardless of the log's size.
     pub(crate) fn soon(&self) {
         self.due.notify_one();
     }
@@ -224,12 +225,12 @@ impl Snapshots {
         Err(Fault::corrupt("snapshot", why))
     }
 
-    /// Why this member could not write its last snapshot: its log grows until it can.
+    /// Why this member could not write its last snapshot. Its log grows until it can.
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }
 
-    /// `local` is verified and the newest.
+    /// Records `local`, which must be verified, as the newest snapshot.
     pub(crate) fn published(&self, local: Local) {
         *self.failure.lock() = None;
         let at = local.stored.meta.last;
@@ -247,7 +248,7 @@ impl Snapshots {
         self.tasks.blocking(work).await.unwrap_or_else(panicked)
     }
 
-    /// For what takes seconds and nobody waits for.
+    /// Runs slow work (seconds) that no request waits for on a background thread.
     pub(crate) async fn background<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
@@ -259,24 +260,25 @@ impl Snapshots {
         &self.tail
     }
 
-    /// Begins a snapshot if the log has grown enough since the last.
+    /// Requests a snapshot if the log has grown enough since the last one.
     pub(crate) fn consider(&self) {
         if !self.suspect.load(Ordering::SeqCst) && self.tail.since_begun() > self.tail_max.load(Ordering::Relaxed) {
             self.due.notify_one();
         }
     }
 
-    /// Has a snapshot written that is newer than that one, if it can be soon.
+    /// Requests a snapshot that is newer than `old`, and waits up to `RENEWAL_MAX` for it.
     async fn renew(&self, old: LogPosition) {
         let mut newest = self.newest.subscribe();
         self.soon();
         let written = newest.wait_for(|newest| newest.is_some_and(|at| at.index > old.index));
         let written = self.tasks.stopping().run_until_cancelled(written);
-        // Where none can be written the old one must do.
+        // If none can be written, the old one has to do.
         drop(tokio::time::timeout(RENEWAL_MAX, written).await);
     }
 
-    /// `None`: the member is shutting down, which must not wait for a large file. The log has it all.
+    /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,
+    /// and the log still has all the data.
     fn write(&self, image: &Images, meta: SnapshotMeta) -> Result<Option<SnapshotSummary>, Fault> {
         let begun = self.clock.monotonic();
         let stopping = self.tasks.stopping();
@@ -299,7 +301,7 @@ impl Snapshots {
         Ok(Some(stored))
     }
 
-    /// What a received file says of itself is what was announced, and of this cluster.
+    /// Checks that a received snapshot belongs to this cluster and ends at the announced entry.
     pub(crate) fn check_received(&self, received: &SnapshotSummary, announced: &Head) -> Result<(), Fault> {
         self.check_cluster(received)?;
         if Some(received.meta.last) == announced.meta.last_log_id.as_ref().map(position) {
@@ -313,19 +315,19 @@ impl Snapshots {
         &self.store
     }
 
-    /// What there is of a file that broke off.
+    /// The partly received file of an interrupted transfer, if any.
     pub(crate) fn partial(&self) -> &Mutex<Option<Partial>> {
         &self.partial
     }
 
-    /// Whether this member's state was in doubt when it ended.
+    /// Loads from disk whether this member's state was suspected of divergence when it last stopped.
     pub(crate) fn was_suspect(&self) -> Result<bool, Fault> {
         let suspect = self.store.is_suspect()?;
         self.suspect.store(suspect, Ordering::SeqCst);
         Ok(suspect)
     }
 
-    /// Notes on disk that this member's state, and what is built from it, is in doubt, or no longer.
+    /// Records on disk whether this member's state, and any snapshot built from it, is suspected of divergence.
     pub(crate) async fn suspect(&self, suspect: bool) {
         if self.suspect.swap(suspect, Ordering::SeqCst) == suspect {
             return;

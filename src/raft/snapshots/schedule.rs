@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Before a snapshot that is asked for is asked for again, because another was being built.
+/// How long to wait before requesting a snapshot again, in case another one was being built.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Snapshots {
-    /// Has due snapshots built and the log purged, until Raft ends.
+    /// Triggers snapshots when they are due and purges the log, until Raft stops.
     pub(crate) async fn keep(self: Arc<Self>, raft: Core) {
         let mut newest = self.newest.subscribe();
         loop {
@@ -29,7 +29,7 @@ impl Snapshots {
         }
     }
 
-    /// The log up to here is in two verified snapshots.
+    /// Returns the index up to which the log may be purged, because two verified snapshots cover it.
     async fn purgeable(&self) -> Option<u64> {
         let store = self.store.clone();
         match self.background(move || store.second_newest()).await {
@@ -46,7 +46,7 @@ impl Snapshots {
         }
     }
 
-    /// A snapshot of all that is applied now.
+    /// Waits for a snapshot that covers everything applied so far, and requests one if needed.
     pub(crate) async fn now(&self, raft: &Core, applier: &Applier, timeout: Duration) -> Result<LogPosition, Failure> {
         let Some(wanted) = applier.progress().applied else { return Err(Failure::not_proposed(Why::NotReady)) };
         if self.suspect.load(Ordering::SeqCst) {
@@ -63,11 +63,11 @@ impl Snapshots {
                 if raft.trigger().snapshot().await.is_err() {
                     return Err(Failure::not_proposed(Why::ShuttingDown));
                 }
-                // An elapsed time is no error: it asks again.
+                // A timeout is not an error: the loop requests the snapshot again.
                 drop(tokio::time::timeout(ASK_AGAIN, newest.changed()).await);
             }
         };
-        // None is written from the end on.
+        // No snapshot is written once shutdown has begun.
         let written = self.tasks.stopping().run_until_cancelled(written);
         match tokio::time::timeout(timeout, written).await {
             Ok(Some(result)) => result,

@@ -1,8 +1,8 @@
-//! The log and the snapshot of a sole member whose cluster begins with a state instead of nothing; and
-//! the state that a former member's log comes to.
+//! Writes the initial log and snapshot of a single-member cluster that starts from an existing state. Also replays a
+//! former member's log to recover its state.
 //!
-//! What is written is what bootstrap would have left behind, had the state been its first entry's
-//! doing and had that entry been purged behind a snapshot: a member started on it elects itself.
+//! The files look as if bootstrap's first entry had produced the state, and that entry had then been purged after a
+//! snapshot. A member that starts on them elects itself.
 
 use crate::machine::{LeasePolicy, Machines, Options};
 use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
@@ -18,22 +18,22 @@ use openraft::{EntryPayload, Membership};
 use std::collections::BTreeMap;
 use std::sync::mpsc;
 
-/// Who begins.
+/// The identity of the new cluster and of its first member.
 #[derive(Debug, Clone)]
 pub struct Seed {
     pub cluster_id: u64,
     pub id: MemberId,
     pub member: Member,
     pub created_wall_ms: u64,
-    /// What is added to the state's revision.
+    /// The amount to add to the state's revision.
     pub revision_bump: Revision,
 }
 
-/// Renews `machine` and writes it as the beginning of a new cluster into an empty log and an empty
-/// directory of snapshots. All of it is durable on return.
+/// Prepares `machine` for a new cluster and writes it as that cluster's first snapshot. The log and the snapshot
+/// directory must be empty. Everything is durable on return.
 ///
 /// # Errors
-/// A fault of either, or of the machine's store.
+/// A fault of the log, the snapshot directory or the machine's store.
 pub fn plant(
     seed: Seed,
     machine: &mut Machines,
@@ -50,7 +50,7 @@ pub(crate) fn plant_with(
     wal: &Wal,
     snapshots: &SnapshotStore,
 ) -> Result<SnapshotSummary, Fault> {
-    // Where bootstrap puts its first entry.
+    // This is the position of bootstrap's first entry.
     let at = LogPosition { term: 0, node: seed.id, index: 0 };
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
     let membership = codec::encode(&members)?;
@@ -85,12 +85,12 @@ pub(crate) fn plant_voters(wal: &Wal, founder: MemberId, voters: BTreeMap<Member
 
 fn write_durably(write: impl FnOnce(Done)) -> Result<(), Fault> {
     let (send, durable) = mpsc::sync_channel(1);
-    // The receiver waits below for as long as the log can call this.
+    // The send cannot fail: the receiver waits below for as long as the log can call this.
     write(Box::new(move |result| drop(send.send(result))));
     durable.recv().unwrap_or_else(|_| Err(Fault::Invariant("the log was closed".into())))
 }
 
-/// Applies all of a log that `machine` lacks, committed or not.
+/// Applies every entry of the log that `machine` lacks, committed or not.
 ///
 /// # Errors
 /// If entries between the machine's state and the log are missing, or cannot be read or applied.
@@ -99,7 +99,7 @@ pub fn replay(wal: &Wal, machine: &mut Machines) -> Result<(), Fault> {
     Err(Fault::Invariant(format!("entry {} put a backup in the place of the state: start from that", at.index)))
 }
 
-/// As `replay`, and applies restores from their staged files. If such a file never reached this member, it stops
+/// Like `replay`, but also applies restores from their staged files. If such a file never reached this member, it stops
 /// before that entry and returns the entry's index.
 pub(crate) fn replay_with_restores(
     wal: &Wal,
@@ -137,20 +137,20 @@ fn replay_until_restore(wal: &Wal, machine: &mut Machines) -> Result<Option<Rest
     Ok(None)
 }
 
-/// What became of an entry that was to be applied again.
+/// The result of replaying one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// It is of a later time.
+    /// The entry was not applied, because its log time is after the limit.
     Later,
-    /// It put a backup in the place of the state, which is not in the log.
+    /// The entry was not applied, because it restores a backup, whose data is not in the log.
     Restores,
 }
 
-/// Applies one entry as the log has it, unless its log time is behind `until_ms`.
+/// Applies one encoded log entry, unless its log time is later than `until_ms`.
 ///
 /// # Errors
-/// If it cannot be read or applied.
+/// If the entry cannot be decoded or applied.
 pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
     let entry = entry::decode(logged)?;
     let at = position(&entry.log_id);
@@ -171,13 +171,13 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
     Ok(Replayed::Applied)
 }
 
-/// Whether a backup was put in the place of the state there.
+/// Whether this encoded log entry restores a backup.
 #[must_use]
 pub fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
 }
 
-/// A log entry that puts a backup in the place of the state.
+/// A log entry that replaces the state with a backup.
 struct RestoreEntry {
     at: LogPosition,
     batch: Batch,
@@ -195,7 +195,7 @@ impl RestoreEntry {
     }
 }
 
-/// Returns the backups that entries in the log name.
+/// Returns the digests of the backups that entries in the log refer to.
 pub(crate) fn find_restores(log: &LogStore) -> Result<Vec<Digest>, Fault> {
     let [mut next, end] = [log.purged(), log.last()].map(|at| at.map_or(0, |at| at.index + 1));
     let mut digests = Vec::new();
@@ -207,10 +207,10 @@ pub(crate) fn find_restores(log: &LogStore) -> Result<Vec<Digest>, Fault> {
     Ok(digests)
 }
 
-/// The log time of the last of these that has one.
+/// Returns the log time of the last of these entries that has one.
 ///
 /// # Errors
-/// If it cannot be read.
+/// If an entry cannot be decoded.
 pub fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
     for logged in entries.iter().rev() {
         if let EntryPayload::Normal(batch) = entry::decode(&logged.bytes)?.payload {

@@ -1,9 +1,9 @@
-//! A snapshot on its way from one member to another: in pieces, and where a broken connection left off.
+//! Receives a snapshot from another member in chunks, and resumes after a broken connection.
 //!
-//! The sender says what it has and by which digest; the receiver answers how much of that file it holds
-//! already; the rest follows, and at the end one answer. Invariants: nothing is held but a piece at
-//! each end, the file grows on the receiver's disk; what arrived counts only when all of it is there and
-//! its digest holds; of files that broke off at most one is kept, and none over a restart.
+//! The sender announces the file and its digest. The receiver replies with how much of that file it already has, the
+//! sender sends the rest, and the receiver replies once more at the end. Invariants: each side holds only one chunk in
+//! memory, and the file grows on the receiver's disk; a file is used only when it is complete and matches its digest;
+//! at most one partial file is kept, and none across a restart.
 
 use crate::model::Fault;
 use crate::raft::protocol::message::Head;
@@ -14,11 +14,11 @@ use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use std::sync::Arc;
 
-/// A file that is arriving. Dropped before it is whole, what there is of it is kept for another attempt.
+/// A file that is being received. If it is dropped while incomplete, the partial file is kept for another attempt.
 pub(crate) struct Spool {
     snapshots: Arc<Snapshots>,
     digest: [u8; 32],
-    /// That have arrived.
+    /// The number of bytes received so far.
     pub(crate) bytes: u64,
     import: Option<SnapshotImport>,
 }
@@ -56,7 +56,7 @@ impl Drop for Spool {
 }
 
 impl Snapshots {
-    /// Opens the file that `head` announces, as far as it is here.
+    /// Opens the file that `head` announces, resuming a partial file if there is one.
     pub(crate) async fn spool(self: &Arc<Self>, head: &Head) -> Result<Spool, Fault> {
         let kept = self.partial().lock().take();
         let (digest, snapshots) = (head.digest, self.clone());
@@ -70,7 +70,7 @@ impl Snapshots {
         Ok(Spool { snapshots, digest, bytes: 0, import: Some(import) })
     }
 
-    /// Takes in the rest and verifies all of it; nothing is published yet.
+    /// Receives the rest of the file and verifies all of it. Does not publish it.
     pub(crate) async fn receive(
         self: &Arc<Self>,
         head: &Head,

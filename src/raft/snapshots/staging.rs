@@ -8,11 +8,12 @@ use crate::raft::state::restored::{Digest, Wanted};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Before members are asked again for a file that an entry names.
+/// The pause before asking the other members again for a file that a log entry refers to.
 pub(crate) const ASK_PAUSE: Duration = Duration::from_millis(500);
 
 impl Snapshots {
-    /// Loads a staged file into a machine beside the present one. False if it is not here.
+    /// Loads a staged file into a second state machine, next to the current one. Returns `false` if this member lacks
+    /// the file.
     pub(crate) async fn prepare(self: &Arc<Self>, applier: &Arc<Applier>, wanted: Wanted) -> Result<bool, Fault> {
         if applier.is_prepared(&wanted) {
             return Ok(true);
@@ -31,7 +32,7 @@ impl Snapshots {
         .await
     }
 
-    /// Waits until the file that an entry names is here and loaded.
+    /// Waits until the file that a log entry refers to is on this member and loaded.
     pub(crate) async fn prepare_for_apply(
         self: &Arc<Self>,
         applier: &Arc<Applier>,
@@ -59,7 +60,7 @@ impl Snapshots {
         self.staging().activated.lock().insert(digest, index);
     }
 
-    /// Removes the files that entries up to `purged` named.
+    /// Removes the files that were activated by entries up to index `purged`.
     pub(crate) async fn unstage(&self, purged: u64) {
         let old: Vec<Digest> = {
             let mut activated = self.staging().activated.lock();

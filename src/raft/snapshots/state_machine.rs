@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 pub(crate) type Core = openraft::Raft<Types, StateMachine>;
 
-/// What openraft knows as the state machine.
+/// Our implementation of openraft's `RaftStateMachine`.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     pub(crate) applier: Arc<Applier>,
@@ -35,12 +35,13 @@ impl StateMachine {
         }
     }
 
-    /// Has one namespace apply what takes it long, while this goes on with what others are to do.
+    /// Applies one namespace's long command on another thread, so that entries of other namespaces can be applied
+    /// meanwhile.
     fn apply_away(&self, away: Away, responder: Option<ApplyResponder<Types>>) {
         let (applier, tasks) = (self.applier.clone(), self.snapshots.tasks.clone());
         tasks.clone().spawn("long command", async move {
             let applied = tasks.blocking(move || applier.apply_away(away).map_err(|fault| applier.fail(fault)));
-            // A fault, or a panic, has ended the process through its handler.
+            // After a fault or a panic, its handler has already ended the process.
             if let (Some(Ok(outcomes)), Some(responder)) = (applied.await, responder) {
                 responder.send(outcomes);
             }

@@ -1,4 +1,4 @@
-//! What openraft holds of a snapshot, and how one that was received is put in the place of the state.
+//! The snapshot handle that openraft holds, and the installation of a received snapshot.
 
 use crate::model::Fault;
 use crate::raft::protocol::message::Meta;
@@ -16,20 +16,20 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A snapshot is written anew before it is sent if the log has grown by more since than this part of what it may.
+/// A fresh snapshot is written before sending if the log has grown by more than the snapshot threshold divided by this.
 const SENT_TAIL_PART: u64 = 8;
 
-/// What openraft holds of a snapshot.
+/// The handle to a snapshot file that openraft holds.
 #[derive(Clone)]
 pub(crate) enum Stored {
-    /// In this member's store.
+    /// A snapshot in this member's store.
     Local {
         stored: SnapshotSummary,
         snapshots: Arc<Snapshots>,
     },
-    /// Received whole and verified, not published yet.
+    /// A snapshot that was received in full and verified, but is not published yet.
     Received(Arc<VerifiedImport>),
-    /// A backup beside the snapshots.
+    /// A staged backup, stored next to the snapshots.
     Staged {
         digest: Digest,
         bytes: u64,
@@ -49,14 +49,14 @@ impl fmt::Debug for Stored {
     }
 }
 
-/// Which file is sent.
+/// The file to send.
 enum Source {
     Snapshot(SnapshotId),
     Staged(Digest),
 }
 
 impl Stored {
-    /// The file's digest and length, if it is one of this member's.
+    /// Returns the file's digest and length, if it is a local snapshot or a staged backup.
     pub(crate) fn digest(&self) -> Option<([u8; 32], u64)> {
         match self {
             Self::Local { stored, .. } => Some((stored.digest, stored.file_bytes)),
@@ -65,22 +65,22 @@ impl Stored {
         }
     }
 
-    /// Whether the log has grown so much since that a newer one should be sent: to apply it takes whoever gets it many
-    /// times what the same takes in a snapshot.
+    /// Whether the log has grown so much since this snapshot that a fresh one should be sent. Applying those entries
+    /// takes the receiver many times longer than loading the same data from a snapshot.
     pub(crate) fn lacks_much(&self) -> bool {
         let Self::Local { snapshots, .. } = self else { return false };
         !snapshots.suspect.load(Ordering::SeqCst)
             && snapshots.tail.bytes() > snapshots.tail_max.load(Ordering::Relaxed) / SENT_TAIL_PART
     }
 
-    /// Has a newer one written, if it can be soon.
+    /// Requests a fresh snapshot and waits a limited time for it.
     pub(crate) async fn renew(&self) {
         if let Self::Local { stored, snapshots } = self {
             snapshots.renew(stored.meta.last).await;
         }
     }
 
-    /// The file's bytes from `offset` on, for sending. At an error they end early, which the receiver finds.
+    /// Streams the file's bytes from `offset` on. On an error the stream ends early, which the receiver detects.
     pub(crate) fn pieces(self, offset: u64) -> BoxStream<'static, Bytes> {
         let (snapshots, opened) = match self {
             Self::Local { stored, snapshots } => (snapshots, Source::Snapshot(SnapshotId::of(&stored.meta))),
@@ -119,7 +119,7 @@ impl Snapshots {
         Some(Snapshot { meta: local.meta, snapshot: Stored::Local { stored: local.stored, snapshots: self.clone() } })
     }
 
-    /// Publishes a received snapshot and puts its machine in the place of the present one.
+    /// Publishes a received snapshot and replaces the state machine with its contents.
     pub(crate) async fn install(
         self: &Arc<Self>,
         applier: &Arc<Applier>,
@@ -131,7 +131,7 @@ impl Snapshots {
         };
         applier.flushed.settled().await;
         let this = self.clone();
-        // What serves later is made here, at the usual priority.
+        // The store will serve requests later, so create it at normal priority and not on the background thread.
         let store = self.blocking(move || this.new_store()).await?;
         let (this, expected) = (self.clone(), meta.clone());
         let loading = self.background(move || {

@@ -1,9 +1,8 @@
-//! From the committed log to the machine: the one place that applies.
+//! Applies the committed log to the state machine. No other code does.
 //!
-//! For each entry: wait until this disk holds it, apply it, tell the watchers, answer the proposers.
-//! Invariants: state never runs ahead of the log on this disk; entries are applied in order, once;
-//! every responder is answered; a fault ends the process through the handler given in. It must not
-//! know what a command means.
+//! For each entry it waits until this disk holds it, applies it, notifies the watchers and responds to the proposers.
+//! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; every responder
+//! gets a response; a fault ends the process through the `fatal` handler. It must not know what a command means.
 
 use crate::env::{Clock, unhurried};
 use crate::machine::{AppliedEntry, Away, Changes, Machine, Machines, Reader, Readers, concerns};
@@ -25,10 +24,10 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// From here on, applying is taken to wait.
+/// With more bytes than this in the write-behind queue, applying is expected to block.
 const PENDING_BYTES_CROWDED: u64 = limits::WRITE_BEHIND_BYTES_MAX as u64 / 2;
 
-/// Hears what apply has changed: the watch hubs and the lessor.
+/// Receives the changes that apply makes, for the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
     /// Called in log order, once the changes can be read and before any proposer is answered. Implement this method:
     /// its default only calls the deprecated ones.
@@ -62,12 +61,12 @@ impl Progress {
     }
 }
 
-/// What came of trying to apply an entry.
+/// The result of trying to apply an entry.
 pub(crate) enum Step {
     Done(Outcomes),
     /// The entry is beyond the limit that a repair has set.
     Wait,
-    /// The entry must wait until the namespace that is away is back.
+    /// The entry must wait until a namespace has finished its long command.
     WaitForBack,
     /// The entry is a long command, to be applied on another thread.
     Away(Box<Away>),
@@ -77,11 +76,11 @@ pub(crate) enum Step {
     Restored(Digest, Outcomes),
 }
 
-/// The machine, and what is shared around it.
+/// Owns the state machine and the data that is shared with its users.
 pub(crate) struct Applier {
     machine: Mutex<Machines>,
     readers: Readers,
-    /// The namespace that applies a long command apart.
+    /// The namespace that is applying a long command on another thread, if any.
     away: watch::Sender<Option<NamespaceId>>,
     /// Stores that were deleted or replaced. Dropping them takes a while, so the trimmer does it.
     retired: Mutex<Vec<Machine>>,
@@ -90,7 +89,7 @@ pub(crate) struct Applier {
     marks: Marks,
     /// Entries beyond this index wait.
     limit: watch::Sender<u64>,
-    /// A backup's state that an entry may put in the place of this one.
+    /// A loaded backup, ready for a log entry to activate it.
     pub(crate) prepared: Mutex<Prepared>,
     pub(crate) flushed: Arc<Flushed>,
     #[cfg_attr(not(any(test, debug_assertions)), expect(dead_code, reason = "no bug is planted in this build"))]
@@ -188,7 +187,7 @@ impl Applier {
         &self.marks
     }
 
-    /// Has what is not applied yet wait; gives the index of what is.
+    /// Pauses applying, and returns the index of the last applied entry.
     pub(crate) fn hold(&self) -> u64 {
         let machine = self.machine.lock();
         let applied = machine.applied().map_or(0, |at| at.index);
@@ -208,23 +207,23 @@ impl Applier {
         if *self.limit.borrow() >= index {
             return;
         }
-        // The sender lives as long as this does.
+        // This cannot fail, because `self` owns the sender.
         drop(self.limit.subscribe().wait_for(|limit| *limit >= index).await);
     }
 
-    /// Waits until this namespace has applied what the log has been applied to.
+    /// Waits until this namespace has finished its long command, if it is applying one.
     pub(crate) async fn back(&self, namespace: NamespaceId) {
         self.until(|away| *away != Some(namespace)).await;
     }
 
-    /// The same of all.
+    /// Waits until no namespace is applying a long command.
     pub(crate) async fn all_back(&self) {
         self.until(Option::is_none).await;
     }
 
     async fn until(&self, holds: impl Fn(&Option<NamespaceId>) -> bool) {
         if !holds(&self.away.borrow()) {
-            // The sender lives as long as this does.
+            // This cannot fail, because `self` owns the sender.
             drop(self.away.subscribe().wait_for(holds).await);
         }
     }
@@ -233,21 +232,22 @@ impl Applier {
         *self.away.borrow() == Some(namespace)
     }
 
-    /// Members are compared by the states of all namespaces.
+    /// Records the state hash at `at`. The hash covers all namespaces, so it is skipped while one is applying a long
+    /// command.
     fn mark(&self, at: LogPosition, machine: &Machines) {
         if self.away.borrow().is_none() {
             self.marks.note(at, machine.state_hash());
         }
     }
 
-    /// Applies what one namespace does apart, and tells of it.
+    /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace.
     pub(crate) fn apply_away(&self, away: Away) -> Result<Outcomes, Fault> {
         let begun = self.clock.monotonic();
         let mut back = away.apply()?;
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         let outcomes = std::mem::take(&mut back.outcomes);
-        // Watchers must hear of it before anything else is applied to that store.
+        // Watchers must be notified before anything else is applied to that store.
         self.publisher.notify(&back.told);
         let mut machine = self.machine.lock();
         let changes = machine.take_back(back);
@@ -256,13 +256,13 @@ impl Applier {
         if let Some(at) = machine.applied() {
             self.mark(at, &machine);
         }
-        // Dropping many events takes a while, so the lock goes first.
+        // Dropping many events takes a while, so release the lock first.
         drop(machine);
         drop(changes);
         Ok(Outcomes(outcomes))
     }
 
-    /// What the machines lie in.
+    /// Returns the block store that holds the state machines.
     pub(crate) fn store(&self) -> Arc<BlockStore> {
         self.store.load_full()
     }
@@ -273,7 +273,7 @@ impl Applier {
         self.replace_locked(current, restored);
     }
 
-    /// As `replace`, if exactly `at` is applied now.
+    /// Like `replace`, but only if `at` is the last applied entry. Returns whether it was.
     pub(crate) fn replace_at(&self, at: LogPosition, restored: Restored) -> bool {
         let current = self.machine.lock();
         let fits = current.applied() == Some(at);
@@ -295,7 +295,8 @@ impl Applier {
         self.update_progress(&current);
     }
 
-    /// Ends the process, as far as the handler does; the error stops Raft in any case.
+    /// Reports a fault to the `fatal` handler, which normally ends the process. The returned error stops Raft in any
+    /// case.
     pub(crate) fn fail(&self, fault: Fault) -> io::Error {
         (self.fatal)(&fault);
         io_error(fault)
@@ -383,7 +384,7 @@ impl Applier {
         Ok(Step::Done(Outcomes(applied.outcomes)))
     }
 
-    /// Tells watchers, the lessor and waiting reads about an applied entry, and then unlocks the machine.
+    /// Notifies watchers, the lessor and waiting reads of an applied entry, and then unlocks the machine.
     fn publish(&self, machine: MutexGuard<'_, Machines>, applied: &mut AppliedEntry) {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
@@ -399,7 +400,7 @@ impl Applier {
         }
     }
 
-    /// Called with the machine locked, because a namespace that comes back reports from another thread.
+    /// Must be called with the machine locked, because a long command reports its progress from another thread.
     fn update_progress(&self, machine: &Machines) {
         self.progress.send_replace(measure_progress(machine, &self.readers));
     }
@@ -416,7 +417,7 @@ impl Applier {
     }
 }
 
-/// The planted bug: what is applied here is not what was proposed.
+/// A planted bug: corrupts values, so that this member applies something other than what was proposed.
 fn flip(batch: &mut Batch) {
     for proposal in &mut batch.proposals {
         let Command::Txn(txn) = &mut proposal.command else { continue };

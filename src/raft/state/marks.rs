@@ -1,10 +1,10 @@
-//! The hashes of the state at the newest entries, by which members are compared.
+//! The state hashes at the most recent log entries, which are used to compare members.
 
 use crate::model::{LogPosition, limits};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 
-/// The hashes of the newest entries.
+/// A bounded list of the state hash after each recent entry.
 #[derive(Debug, Default)]
 pub(crate) struct Marks(Mutex<VecDeque<(LogPosition, u128)>>);
 
@@ -17,7 +17,7 @@ impl Marks {
         marks.push_back((at, hash));
     }
 
-    /// The state has been replaced: what was noted is of another.
+    /// Restarts the list after the state was replaced, because the recorded hashes belong to the old state.
     pub(crate) fn begin(&self, at: Option<LogPosition>, hash: u128) {
         let mut marks = self.0.lock();
         marks.clear();

@@ -1,4 +1,4 @@
-//! The machine as the log feeds it: the one place that applies, and what is kept beside it.
+//! Applies the log to the state machine, and keeps the bookkeeping that goes with it.
 
 pub(super) mod applier;
 pub(super) mod marks;

@@ -1,4 +1,4 @@
-//! A state that was built from a file, on its way into the place of the present one.
+//! A state that was loaded from a file and is about to replace the current one.
 
 use crate::machine::{self, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
@@ -7,13 +7,13 @@ use crate::raft::protocol::types::{StoredMembership, log_id};
 use crate::storage::blocks::BlockStore;
 use std::sync::Arc;
 
-/// Of a staged backup's file.
+/// The digest of a staged backup's file.
 pub(crate) type Digest = [u8; 32];
 
 /// A staged backup, and where it is to be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Wanted {
-    /// `default` stands for all namespaces.
+    /// The namespace to replace. `default` stands for all namespaces.
     pub(crate) namespace: NamespaceId,
     pub(crate) digest: Digest,
 }
@@ -28,7 +28,7 @@ impl Wanted {
 /// Makes an empty block store over a fresh engine.
 pub type NewStore = Arc<dyn Fn() -> Result<Arc<BlockStore>, Fault> + Send + Sync>;
 
-/// How an empty machine is made.
+/// The factory and options for creating an empty state machine.
 pub(crate) struct Restorer {
     pub(crate) new_store: NewStore,
     pub(crate) machine: machine::Options,
@@ -40,7 +40,7 @@ pub(crate) struct Restored {
     pub(crate) store: Arc<BlockStore>,
 }
 
-/// The backup that a batch puts in the place of the state. Only its lease policy may follow such a command.
+/// Returns the backup that a batch restores, if any. Only a lease policy may follow the restore command in its batch.
 pub(crate) fn restores(batch: &Batch) -> Option<Wanted> {
     let (Proposal { command, .. }, rest) = batch.proposals.split_first()?;
     if !rest.is_empty() && LeasePolicy::from_batch(batch) != LeasePolicy::Keep {
@@ -51,10 +51,10 @@ pub(crate) fn restores(batch: &Batch) -> Option<Wanted> {
     Some(Wanted { namespace: command.namespace(), digest })
 }
 
-/// A machine beside the present one.
+/// A staged backup that is loaded next to the current state, if any.
 pub(crate) type Prepared = Option<(Wanted, Restored)>;
 
-/// The membership that the machine has applied last, as openraft wants it.
+/// Returns the last membership that the machine applied, as openraft's type.
 pub(crate) fn membership_of(machine: &Machines) -> Result<StoredMembership, Fault> {
     match machine.membership() {
         Some((at, bytes)) => {

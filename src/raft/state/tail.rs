@@ -1,4 +1,4 @@
-//! How much has been applied that is in no snapshot.
+//! Counts the applied bytes that no snapshot covers yet.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
     since_begun: AtomicU64,
-    /// That a snapshot which is being written stands for.
+    /// The bytes that are covered by the snapshot that is being written.
     in_writing: AtomicU64,
 }
 
@@ -15,7 +15,7 @@ impl Tail {
         self.since_begun.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// The state was replaced by that of a snapshot.
+    /// Resets the count after the state was replaced from a snapshot.
     pub(crate) fn forget(&self) {
         self.since_begun.store(0, Ordering::Relaxed);
         self.in_writing.store(0, Ordering::Relaxed);

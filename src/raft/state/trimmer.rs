@@ -1,9 +1,9 @@
-//! Removes compacted history in the background, in steps so short that no request waits for one, while that
-//! keeps up.
+//! Removes compacted history in the background. As long as it keeps up, its steps are so short that no request waits
+//! for one.
 //!
-//! Of a step only the change of the index holds the machine's lock, and the budget follows the time that
-//! takes, above a least one that grows with how long it has been behind. It must not decide what is compacted:
-//! that is a log entry.
+//! A step holds the machine's lock only to update the index. The number of records per step adapts to how long that
+//! takes, above a minimum that grows while the trimmer is behind. It must not decide what is compacted: a log entry
+//! does that.
 
 use crate::env::{Clock, TaskSet};
 use crate::machine::{Readers, TrimStep};
@@ -13,17 +13,17 @@ use crate::raft::state::applier::Applier;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Records of a step; fewer would be read with the same blocks again and again.
+/// The minimum number of records per step. With fewer, the same blocks would be read again and again.
 const BUDGET_MIN: usize = 512;
 const BUDGET_MAX: usize = 8192;
-/// After so many steps without a rest the least budget doubles: under a load that makes every step wait for the
-/// lock, small ones would fall behind without end.
+/// The minimum budget doubles after this many consecutive steps. Under a load that makes every step wait for the lock,
+/// small steps would never catch up.
 const BEHIND_STEPS: u32 = 16;
 const HELD_LONG: Duration = Duration::from_millis(4);
 const HELD_SHORT: Duration = Duration::from_millis(1);
-/// Between steps that took no lock: the engine may have to catch up.
+/// The pause after a step that took no lock, so that the engine can catch up.
 const PAUSE: Duration = Duration::from_millis(1);
-/// Between looks when there was nothing to do.
+/// The pause when there was nothing to trim.
 const IDLE: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: TaskSet) {
@@ -44,21 +44,21 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
                     held = clock.monotonic().saturating_sub(begun);
                     match trimmed {
                         Some(trimmed) => trimmed.finish(),
-                        // It has ended, or is away for a moment.
+                        // The namespace was deleted, or is applying a long command.
                         None => held = PAUSE,
                     }
                 }
                 Ok::<_, std::io::Error>((namespace, step, held))
             }
         };
-        // A fault has ended the process through its handler; a panic has its own. Nothing to trim then.
+        // After a fault or a panic, its handler has already ended the process, so stop trimming.
         let Some(Ok((namespace, step, held))) = tasks.blocking(step).await else { return };
         after = namespace;
         let pause = match step {
             TrimStep::Index(_) => {
                 behind = behind.saturating_add(1);
                 budget = next_budget(budget, held, behind);
-                // As long again is left to those who apply, and reading took its time too.
+                // Leave the lock to apply for as long as we held it. Reading the records took time too.
                 held
             }
             TrimStep::More => PAUSE,
@@ -71,7 +71,7 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
     }
 }
 
-/// A step of the next namespace that has one, in turn.
+/// Runs one step for the next namespace that has work, in round-robin order.
 fn next_step(readers: &Readers, after: NamespaceId, budget: usize) -> Result<(NamespaceId, TrimStep), Fault> {
     let ids = readers.ids();
     let (former, later) = ids.split_at(ids.partition_point(|id| *id <= after));

@@ -1,4 +1,5 @@
-//! A command of one namespace that takes long: others do not wait for it, and its own wait until it is applied.
+//! A long command in one namespace does not delay other namespaces. Requests in its own namespace wait until it is
+//! applied.
 
 use super::*;
 use crate::machine::Changes;
@@ -9,7 +10,7 @@ use tokio::sync::watch;
 
 const KEYS: usize = 10_000;
 
-/// Holds up who tells of many deletes, so that it takes as long as the test wants.
+/// A publisher that blocks on a large delete, so that the test controls how long the command takes.
 #[derive(Debug)]
 struct Gate(watch::Sender<bool>);
 
@@ -99,7 +100,7 @@ async fn others_go_on_beside(busy: NamespaceId, other: NamespaceId) {
     assert_eq!(keys(&node), 1);
     let hash = node.consensus.link().applier.machine().state_hash();
     node.stop().await;
-    // From the snapshot, and the same from the log alone.
+    // The state is the same after a restart.
     let node = Node::restart(&disk).await;
     assert_eq!((keys(&node), node.consensus.readers().ids().len()), (1, 3));
     assert_eq!(node.consensus.link().applier.machine().state_hash(), hash);

@@ -14,19 +14,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{oneshot, watch};
 
-/// More than a test writes, so that it says itself when there are snapshots.
+/// More than any test writes, so snapshots only happen when a test asks for them.
 const LOG_BYTES: u64 = 1 << 20;
 
-/// Who is there, and who is cut off from everybody.
+/// The simulated network: its members, and which of them are partitioned from all others.
 #[derive(Debug, Default)]
 pub(crate) struct Net {
     members: Mutex<BTreeMap<MemberId, Consensus>>,
     pub(crate) cut: Mutex<BTreeSet<MemberId>>,
-    /// How many of the next offers of the lead get lost.
+    /// How many of the next leadership transfer requests get lost.
     lost_offers: Mutex<usize>,
-    /// Members do not know `Call::ReadIndexFor`, as those of older releases.
+    /// If set, members reject `Call::ReadIndexFor`, as older releases do.
     is_old: AtomicBool,
-    /// Messages that wait until that is over.
+    /// The directions in which messages are held back until they are released.
     held: watch::Sender<BTreeSet<Way>>,
 }
 
@@ -130,7 +130,7 @@ impl Transport for Wire {
     }
 }
 
-/// Keeps a log's writer going, until the disk hangs.
+/// Drives a log's writer, and can pause it to simulate a hung disk.
 struct Pump {
     hung: Arc<AtomicBool>,
     ended: Arc<AtomicBool>,
@@ -170,7 +170,7 @@ pub(crate) struct Cluster {
     pub(crate) disks: BTreeMap<MemberId, SimDisk>,
     /// Drives member 1's log.
     pump: Pump,
-    /// What member 1 is told of its disk.
+    /// The stall detector for member 1's disk.
     stall: DiskStall,
 }
 
@@ -221,7 +221,7 @@ impl Cluster {
     }
 
     pub(crate) async fn stop(mut self) {
-        // The followers first: there is nobody to hand over to then.
+        // Stop the followers first, so that the leader has no member to transfer leadership to.
         for (_, node) in std::mem::take(&mut self.nodes).into_iter().rev() {
             self.net.cut.lock().insert(node.consensus.state().id);
             node.stop().await;
@@ -295,13 +295,13 @@ async fn a_member_left_behind_is_brought_up_by_a_snapshot() {
     let disk = cluster.disks[&3].clone();
     cluster.stop().await;
 
-    // What was installed is enough to start from.
+    // The member can restart from the installed snapshot.
     let node = Node::start(&disk, Options { mutant: None, ..Options::new(3) }).await.unwrap();
     assert!(node.get("r2-19").is_some());
     node.stop().await;
 }
 
-/// It would have to apply all the log since the last one.
+/// Otherwise the member would have to apply the whole log since the last snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     let cluster = Cluster::start(None).await;
@@ -320,7 +320,7 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     cluster.net.cut.lock().clear();
     eventually("the third catches up", || cluster.nodes[&3].get("k9").is_some()).await;
     eventually("by a snapshot of now", || cluster.nodes[&3].consensus.state().snapshot >= last).await;
-    // A short tail is sent as it is.
+    // If the log has grown only a little, the existing snapshot is sent.
     cluster.net.cut.lock().insert(3);
     let mut newest = None;
     for key in ["c", "d"] {
@@ -336,7 +336,7 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     cluster.stop().await;
 }
 
-/// With a quorum elsewhere an entry is committed while the leader's own disk hangs.
+/// Returns whether the leader applies an entry that the followers commit while its own disk hangs.
 async fn applies_while_its_disk_hangs(mutant: Option<Mutant>) -> bool {
     let cluster = Cluster::start(mutant).await;
     let first = &cluster.nodes[&1];
@@ -369,7 +369,7 @@ async fn a_leader_whose_disk_hangs_gives_the_lead_away_and_refuses_at_once() {
     first.put("before", "v").await.unwrap();
     cluster.pump.hang(true);
     cluster.stall.write_began();
-    // It goes on sending heartbeats, so that nobody would take the lead by themselves.
+    // The leader keeps sending heartbeats, so no follower would start an election by itself.
     let leader = cluster.leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("meanwhile", "v").await.unwrap();
     let stalled =
@@ -384,8 +384,8 @@ async fn a_leader_whose_disk_hangs_gives_the_lead_away_and_refuses_at_once() {
     cluster.stop().await;
 }
 
-/// A leader that lost its lead hears late what others had answered before: that it commits by the first of these
-/// answers, and tells the others so, must not make of the second one an answer to what it told.
+/// A deposed leader receives old responses late. The first lets it commit, and it announces that to the followers. It
+/// must not mistake the second for a response to that announcement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_that_come_late_confirm_no_leader() {
     let cluster = Cluster::start(None).await;
@@ -432,13 +432,13 @@ async fn a_member_that_hangs_holds_up_no_reads_of_the_leader() {
     first.put("k", "v").await.unwrap();
     let clock = SystemClock::new();
     let begun = clock.monotonic();
-    // Each time the one that answered last.
+    // Always block the member that responded last time.
     for hung in [2, 3].repeat(10) {
         cluster.net.hold(Way::Answer { from: hung, to: 1 });
         first.consensus.read_barrier(LONG).await.unwrap();
         cluster.net.release(Way::Answer { from: hung, to: 1 });
     }
-    // Half a second each, if the others were not asked before the first has failed.
+    // Each read would take half a second if the other member were only asked after the first had timed out.
     let took = clock.monotonic().saturating_sub(begun);
     assert!(took < Duration::from_secs(5), "{took:?}");
     cluster.stop().await;
@@ -475,7 +475,7 @@ async fn a_transfer_that_is_not_taken_is_taken_back() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    // Nobody but the first would stand for election by themselves.
+    // Only member 1 may start an election by itself.
     for id in 2..=3 {
         cluster.nodes[&id].consensus.raft().runtime_config().elect(false);
     }
@@ -497,7 +497,7 @@ async fn an_offer_that_was_lost_is_made_again() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    // One message goes to each of the others, of which one is told that it is not meant.
+    // One attempt sends a message to each of the other two members, not only to the target.
     *cluster.net.lost_offers.lock() = 2;
     let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     assert!(moved.is_ok(), "{moved:?}");
@@ -516,7 +516,7 @@ async fn the_lead_is_offered_to_nobody_who_would_not_take_it() {
         let state = first.consensus.state();
         state.is_leader && state.term == term
     };
-    // One cannot be reached, the other wants to go itself.
+    // One follower is unreachable, and the other has resigned.
     cluster.net.cut.lock().insert(2);
     cluster.nodes[&3].consensus.leader().resign().await;
     first.consensus.leader().transfer().await;
@@ -540,7 +540,7 @@ async fn a_member_is_forsaken_once_no_leader_is_known() {
     let patience = first.consensus.options().election_max;
     assert!(tokio::time::timeout(patience * 3, &mut forsaken).await.is_err(), "it leads");
     cluster.net.cut.lock().extend([2, 3]);
-    // It leads in its own eyes, and nobody hears it.
+    // It still considers itself the leader, but no follower hears from it.
     tokio::time::timeout(LONG, forsaken).await.unwrap();
     cluster.net.cut.lock().clear();
     cluster.stop().await;

@@ -1,4 +1,4 @@
-//! Members whose states differ are found out, and come by the majority's.
+//! Members whose state has diverged are detected, and are repaired with the majority's state.
 
 use super::cluster::Cluster;
 use super::*;
@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use openraft::async_runtime::watch::WatchReceiver;
 
-/// A cluster in which only this member flips a byte of what begins with "flip".
+/// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
 async fn with_flipping(odd: MemberId) -> Cluster {
     let mutant = move |id| (id == odd).then_some(Mutant::FlipStateByte);
     Cluster::start_each(mutant, |_| Arc::new(Unwatched)).await
@@ -21,7 +21,7 @@ fn refused(result: Result<(), Failure>) -> bool {
     matches!(result, Err(Failure::Unavailable { why: Why::Diverged, outcome: Known::NotProposed }))
 }
 
-/// Follows a member until its state was rebuilt and confirmed; it must not serve meanwhile.
+/// Waits until a member's state is rebuilt and confirmed, and checks that it does not serve meanwhile.
 async fn rebuilt(consensus: Consensus) {
     let mut standing = consensus.link().agreement.watch();
     let following = async {
@@ -32,7 +32,7 @@ async fn rebuilt(consensus: Consensus) {
                 break;
             }
             let barrier = consensus.read_barrier(LONG).await;
-            // It may have been confirmed between the two looks.
+            // The state may have been confirmed between the two checks.
             assert!(
                 refused(barrier) || consensus.integrity().standing() == Standing::Sound,
                 "a wrong state was served"
@@ -59,7 +59,7 @@ async fn a_follower_with_a_flipped_byte_takes_the_others_state() {
     tokio::join!(rebuilt(third.consensus.clone()), async {
         cluster.nodes[&1].put("k", "flip").await.unwrap();
         eventually("the wrong value is there", || third.get("k").as_deref() == Some("glip")).await;
-        // What it wrote of its wrong state must not be what it starts from later.
+        // The member must not restart from this snapshot of its wrong state later.
         third.consensus.storage().write_snapshot(LONG).await.unwrap();
     });
     assert_eq!(third.get("k").as_deref(), Some("flip"));
@@ -130,7 +130,7 @@ async fn a_doubt_outlives_a_restart() {
     node.stop().await;
     let node = Node::restart(&disk).await;
     assert!(refused(node.consensus.read_barrier(LONG).await));
-    // Who is the only voter is the majority.
+    // A sole voter is its own majority.
     eventually("it is confirmed", || node.consensus.integrity().standing() == Standing::Sound).await;
     node.put("after", "v").await.unwrap();
     eventually("and that is noted", || {

@@ -39,7 +39,7 @@ fn new_store() -> NewStore {
     })
 }
 
-/// A member over `disk`, which outlives it.
+/// A running member. Its simulated disk outlives it.
 pub(crate) struct Node {
     pub(crate) consensus: Consensus,
     pub(crate) tasks: TaskSet,
@@ -92,7 +92,7 @@ impl Node {
         Self::start_with(disk, options, (Arc::new(NoPeers), Arc::new(Unwatched)), open).await
     }
 
-    /// A new cluster of one, ready to serve.
+    /// Starts a new single-member cluster and waits until it is ready.
     async fn bootstrap(disk: &SimDisk) -> Self {
         let node = Self::start(disk, options()).await.unwrap();
         node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
@@ -100,7 +100,7 @@ impl Node {
         node
     }
 
-    /// A member of one that was there before, ready to serve.
+    /// Restarts a single-member cluster from `disk` and waits until it is ready.
     async fn restart(disk: &SimDisk) -> Self {
         let node = Self::start(disk, options()).await.unwrap();
         assert!(node.consensus.wait_recovered(LONG).await);
@@ -111,7 +111,7 @@ impl Node {
         self.consensus.propose(&put(key, value), LONG).await
     }
 
-    /// What is committed from now on waits to be applied.
+    /// Pauses applying. Entries are still committed.
     pub(crate) fn hold_applying(&self) {
         self.consensus.link().applier.hold();
     }
@@ -126,14 +126,14 @@ impl Node {
         found.map(|found| String::from_utf8(found.value.to_vec()).unwrap())
     }
 
-    /// Ends it in good order.
+    /// Shuts the member down and checks that it had no faults.
     async fn stop(self) {
         self.consensus.shutdown().await;
         assert!(self.tasks.stop(LONG).await);
         assert_eq!(*self.faults.lock(), Vec::<String>::new());
     }
 
-    /// Ends what is left of it after its disk has died under it.
+    /// Shuts down a member whose disk has failed, and ignores its faults.
     async fn abandon(self) {
         self.consensus.shutdown().await;
         assert!(self.tasks.stop(LONG).await);

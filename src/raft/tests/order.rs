@@ -1,5 +1,5 @@
-//! The order rules: nothing is applied or published ahead of the log on this disk. Each check is run
-//! with the bug planted too, and must find it.
+//! Nothing is applied or published ahead of the log on this disk. Each check also runs against a planted bug, which it
+//! must detect.
 
 use super::*;
 use crate::model::{Batch, LogPosition, codec};

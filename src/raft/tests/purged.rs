@@ -1,4 +1,4 @@
-//! What of the log has been purged is never sent: what begins behind the hole is not what was asked for.
+//! When a requested range of the log has been purged, later entries are never sent in its place.
 
 use super::*;
 use crate::model::{LogPosition, codec};
@@ -24,7 +24,7 @@ fn entry(index: u64) -> EntryOf<Types> {
     EntryOf::<Types> { log_id: at(index), payload }
 }
 
-/// Thirty entries, of which those up to the twentieth are purged.
+/// Returns a log of entries 0 to 30 that is purged up to entry 20.
 async fn purged_log() -> LogStore {
     let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default(), Threading::Own);
     let mut log = LogStore::new(wal, &recovered).unwrap();
@@ -48,7 +48,7 @@ async fn a_range_that_begins_behind_the_purged_part_has_no_entries() {
     assert!(!log.is_purged_behind(Some(at(20))) && !log.is_purged_behind(Some(at(30))));
 }
 
-/// The log's writer takes the purge up in its turn.
+/// Waits until the log's writer has processed the purge.
 async fn eventually_purged(log: &mut LogStore) {
     for _ in 0..1000 {
         if log.limited_get_log_entries(20, 21).await.unwrap().is_empty() {
@@ -59,7 +59,7 @@ async fn eventually_purged(log: &mut LogStore) {
     panic!("the log is not purged");
 }
 
-/// Keeps what it is given to send. Streams get no answers, calls a heartbeat's.
+/// A transport that records its requests. Streams get no responses, and calls get a heartbeat response.
 #[derive(Debug, Default)]
 struct Sent(Arc<Mutex<Vec<Bytes>>>);
 

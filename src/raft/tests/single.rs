@@ -1,4 +1,4 @@
-//! A cluster of one: what it answered is there after any end.
+//! A single-member cluster keeps its acknowledged writes across any shutdown or crash.
 
 use super::*;
 use crate::model::{Outcome as Known, Why};
@@ -187,7 +187,7 @@ async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
     for i in 0..100 {
         assert!(node.get(&format!("k{i}")).is_some());
     }
-    // Two good ones again before anything more of the log goes.
+    // Two good snapshots must exist again before more of the log is purged.
     snapshot(&node).await;
     fill(&node, 100, 110).await;
     snapshot(&node).await;
@@ -249,7 +249,7 @@ async fn a_snapshot_that_cannot_be_written_costs_only_a_warning() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     fill(&node, 0, 10).await;
-    // Enough for the log, which is preallocated, and for nothing more.
+    // The log is preallocated, so it can still be written. Nothing else can.
     disk.set_capacity(Some(0));
     let failed = node.consensus.storage().write_snapshot(Duration::from_millis(300)).await;
     assert!(failed.is_err());

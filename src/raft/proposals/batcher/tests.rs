@@ -1,4 +1,4 @@
-//! The batcher, over a consensus that answers as it is told.
+//! Tests of the batcher against a fake Raft whose responses the test controls.
 
 use super::*;
 use crate::env::ManualClock;
@@ -21,15 +21,15 @@ type Write = (Batch, Callback<ClientWriteResult<Types>>);
 
 type Forward = (Vec<Forwarded>, oneshot::Sender<Result<Vec<Answer>, TransportError>>);
 
-/// A log that keeps what it is given until the test answers it.
+/// A fake log that holds each batch until the test responds to it.
 #[derive(Default)]
 struct Held {
     writes: Mutex<VecDeque<Write>>,
     came: Notify,
     elsewhere: Mutex<Option<Route>>,
-    /// The other members do not tell their wall clocks.
+    /// If set, requests for the other members' wall clocks hang.
     silent: AtomicBool,
-    /// How often a quorum of them cannot be asked.
+    /// How many more requests for a quorum's wall clocks will fail.
     unheard: AtomicU64,
     forwards: Mutex<VecDeque<Forward>>,
 }
@@ -122,7 +122,7 @@ impl Bench {
     }
 }
 
-/// Has all tasks go as far as they can.
+/// Yields until all other tasks are blocked.
 async fn others_run() {
     for _ in 0..1_000 {
         tokio::task::yield_now().await;
@@ -292,12 +292,12 @@ async fn what_was_not_sent_or_not_taken_is_tried_again() {
     assert!(bench.tasks.stop(LONG).await);
 }
 
-/// Two members that exchange the lead with both their places for batches taken by what each has forwarded to the
-/// other: neither may wait for the other.
+/// After a leader change, the old and the new leader have both of their in-flight slots filled with batches forwarded
+/// to each other. They must not deadlock.
 #[tokio::test(start_paused = true)]
 async fn members_that_exchange_the_lead_do_not_wait_for_each_other() {
     let (old, new) = (Bench::new(), Bench::new());
-    // The new leader's batches are at the old one, which has its own places taken by batches for the new one.
+    // The new leader's batches are queued at the old leader, whose own slots hold batches for the new one.
     old.log.set_route(Some(over_there()));
     new.log.set_route(Some(over_there()));
     let mut forwards = Vec::new();
@@ -495,7 +495,7 @@ async fn a_term_does_not_begin_before_a_quorum_has_told_the_time() {
 }
 
 proptest! {
-    /// The batch is put together from proposals encoded one by one; it must be what the codec makes.
+    /// A batch assembled from separately encoded proposals must equal the codec's encoding of the whole batch.
     #[test]
     fn a_batch_is_encoded_as_the_codec_does(at: u64, wall: u64, quotas in proptest::collection::vec(any::<u64>(), 1..300)) {
         let proposals: Vec<_> = quotas.into_iter().map(quota).collect();
