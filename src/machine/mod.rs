@@ -1,16 +1,19 @@
-//! The replicated state machine (rank 2): applies batches of proposals to an MVCC store, and
-//! answers reads from immutable views of it.
+//! The replicated state machine (rank 2): applies batches of proposals to an MVCC store, and serves reads from
+//! immutable views of it.
 //!
-//! Its parts import one way, each only from those before it (`tests/tidy.rs`): `state`, `read`, `writer`, `apply`, and what
-//! stands on these.
+//! Each submodule imports only from those before it (checked by `tests/tidy.rs`): `state`, `read`, `writer`, `apply`,
+//! then the rest.
 //!
-//! Invariants: deterministic and synchronous: the answer and the new state depend on the state and
-//! the batch only, never on a clock, randomness, hash order, floats, how proposals were cut into
-//! batches, what has been trimmed, or whether the state was restored. A rejected command leaves no
-//! trace. Revisions rise by one per writing transaction, and a key is written at most once in each.
-//! One writer (`Machine`); readers hold views (`Reader`, `View`) and never see half a batch.
-//! Whoever touches state holds an `Authorized` request. It must not know Raft's library, watchers,
-//! deadlines, sockets or metrics.
+//! Invariants:
+//! - Apply is deterministic and synchronous. The reply and the new state depend only on the state and the batch, never
+//!   on a clock, randomness, hash order, floats, how proposals were batched, what has been trimmed, or whether the
+//!   state was restored.
+//! - A rejected command leaves no trace.
+//! - Each writing transaction raises the revision by one, and writes a key at most once.
+//! - There is one writer (`Machine`). Readers hold views (`Reader`, `View`) and never see half a batch.
+//! - All access to the state requires an `Authorized` request.
+//!
+//! This module must not know the Raft library, watchers, deadlines, sockets or metrics.
 
 mod apply;
 mod image;

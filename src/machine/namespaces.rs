@@ -1,8 +1,9 @@
-//! The stores of all namespaces, which one log feeds, and the state that they share.
+//! The stores of all namespaces, which are fed by one log, and the state that they share.
 //!
-//! Invariants: each store is what it would be if it were alone and got only its own commands. Every log entry moves the
-//! log time and position of `default`, because its store also records the cluster's state; other stores move only when
-//! an entry has a command for them. While `default` is the only namespace, snapshots and hashes are a lone store's.
+//! Invariants: each store behaves like a standalone store that got only its own commands. Every log entry advances the
+//! log time and position of `default`, because its store also records the cluster's state; other stores advance only
+//! when an entry has a command for them. While `default` is the only namespace, snapshots and hashes equal those of a
+//! standalone store.
 
 mod away;
 mod backup;
@@ -35,7 +36,7 @@ use std::sync::Arc;
 
 pub struct Machines {
     cluster: Arc<Cluster>,
-    /// Lacks the namespace that is away, if there is one.
+    /// The stores by namespace, except one that is away on another thread (see `Away`).
     stores: BTreeMap<NamespaceId, Store>,
     /// The sum of the stores' hashes.
     hash: u128,
@@ -52,7 +53,7 @@ impl fmt::Debug for Machines {
 
 struct Store {
     machine: Machine,
-    /// What this store last added to the hash of all.
+    /// This store's current contribution to `Machines::hash`.
     hash: u128,
 }
 
@@ -75,7 +76,7 @@ fn default_is_away() -> Fault {
 }
 
 impl Machines {
-    /// One empty store, over an empty block store.
+    /// Creates an empty `default` store. The block store must be empty.
     #[must_use]
     pub fn new(store: Arc<BlockStore>, options: &Options) -> Self {
         Self::from_default(Machine::new(store, options))
@@ -140,13 +141,14 @@ impl Machines {
         Ok(all)
     }
 
-    /// `None` if the namespace does not exist or is away.
+    /// Returns a namespace's store, or `None` if the namespace does not exist or is away.
     #[must_use]
     pub fn get(&self, namespace: NamespaceId) -> Option<&Machine> {
         self.stores.get(&namespace).map(|store| &store.machine)
     }
 
-    /// Changes a store and updates the hash of all. `None` if the namespace does not exist or is away.
+    /// Runs `change` on a store and updates the combined hash. Returns `None` if the namespace does not exist or is
+    /// away.
     pub(super) fn update<T>(&mut self, namespace: NamespaceId, change: impl FnOnce(&mut Machine) -> T) -> Option<T> {
         let store = self.stores.get_mut(&namespace)?;
         let result = change(&mut store.machine);
@@ -220,7 +222,7 @@ impl Machines {
         self.readers.set_all(self.stores.iter().map(|(id, store)| (*id, store.machine.reader())));
     }
 
-    /// An empty store that shares the engines and the value cache with the others.
+    /// Creates an empty store that shares the storage engines and the value cache with the others.
     fn create_store(&self) -> Result<Machine, Fault> {
         let Root { values, numbers, idempotency, namespaces, .. } =
             &self.get(DEFAULT_ID).ok_or_else(default_is_away)?.root;
@@ -240,7 +242,7 @@ impl Machines {
         }
     }
 
-    /// Takes over the stores of an image. Readers that exist go on with the new states.
+    /// Replaces all stores with those loaded from an image. Existing readers see the new states.
     pub fn install(&mut self, restored: Self) {
         let mut former = std::mem::replace(&mut self.stores, restored.stores);
         self.hash = restored.hash;
@@ -253,7 +255,7 @@ impl Machines {
         self.publish_readers();
     }
 
-    /// Removes from a namespace's index what can no longer be read.
+    /// Removes unreadable versions from a namespace's index.
     pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &Compacted) -> Option<Trimmed> {
         self.update(namespace, |machine| machine.trim_index(compacted))
     }
@@ -284,7 +286,7 @@ impl Machines {
         Ok(self.readers.root().view().revision())
     }
 
-    /// The states after the last applied entry. No namespace may be away.
+    /// Returns images of all stores as of the last applied entry. No namespace may be away.
     #[must_use]
     pub fn image(&self) -> Images {
         Images(self.stores.iter().map(|(id, store)| (*id, store.machine.image())).collect())
@@ -292,7 +294,7 @@ impl Machines {
 }
 
 impl Machine {
-    /// Takes over the settings that are the same in all namespaces.
+    /// Copies the cluster-wide settings into this store.
     fn follow(&mut self, cluster: &Cluster) {
         self.root.numbers.feature_level = cluster.feature_level;
         self.root.limit_values(cluster.value_bytes_max);

@@ -1,10 +1,9 @@
-//! A restored state as the beginning of another history.
+//! Starts a new history from a restored backup.
 //!
-//! Invariants: the revision rises past everything the former history can have reached, and all below
-//! counts as compacted, so that whoever remembers one of its revisions is refused instead of waiting
-//! in it; claims, idempotency records and login tokens are dropped, because nobody may own anything through a backup;
-//! leases are dropped with their keys, or restart with their full TTL; every key that stays keeps its value, revisions
-//! and version.
+//! Invariants: the revision rises past anything the old history can have reached, and everything below counts as
+//! compacted, so a client that remembers an old revision gets an error instead of waiting. Claims, idempotency records
+//! and login tokens are dropped, because a backup must not confer ownership. Leases are dropped with their keys, or
+//! restart with their full TTL. Every remaining key keeps its value, revisions and version.
 
 use crate::machine::apply::{Applied, Outcome};
 use crate::machine::writer::{LeaseChange, Machine};
@@ -24,8 +23,8 @@ pub(crate) enum LeasePolicy {
 }
 
 impl LeasePolicy {
-    /// Follows `Command::Restore` in its log entry to ask for `Keep`. No lease has the id 0, which stands for all here.
-    /// `Command` is a released type, so it cannot get a field for this.
+    /// The command that follows `Command::Restore` in its log entry to request `Keep`. No real lease has id 0, so here
+    /// it means all leases. `Command` is a released type, so it cannot get a field for this.
     pub(crate) const KEEP_COMMAND: Command = Command::LeaseRenew { id: 0 };
 
     pub(crate) fn from_flag(keep_leases: bool) -> Self {
@@ -42,7 +41,7 @@ impl LeasePolicy {
 #[non_exhaustive]
 pub struct LeftOut {
     pub leases: u64,
-    /// Keys with a lease or a TTL, apart from those below `_tenure/`.
+    /// Keys with a lease or a TTL, except those under `_tenure/`.
     pub keys: u64,
     /// Holders and waiters of locks, semaphores and elections.
     pub claims: u64,
@@ -63,11 +62,12 @@ impl Machine {
         }
     }
 
-    /// Ends what must not outlive its history, then stands at `at` in a log of `membership`, with a
-    /// revision raised by `bump`, which it answers. Before anything was applied to this machine.
+    /// Starts a new history from this restored state: drops leases, idempotency records and login tokens, raises the
+    /// revision by `bump`, and sets the log position and membership. Returns the new revision. Call it before applying
+    /// anything to this machine.
     ///
     /// # Errors
-    /// A fault of the block store, or if the revision would not fit.
+    /// A fault of the block store, or if the revision would exceed its maximum.
     pub fn renew(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
         self.renew_with(LeasePolicy::Drop, bump, at, membership)
     }
@@ -94,9 +94,9 @@ impl Machine {
         Ok(revision)
     }
 
-    /// Goes on with the state of a backup, at a revision above both histories. The quota, the limit of
-    /// values, log time, the feature level and the membership stay; users and roles are the backup's.
-    /// `batch` says whether the backup's leases are kept.
+    /// Replaces the state with a backup's, at a revision above both histories. Keeps the quota, the value size limit,
+    /// log time, the feature level and the membership. Users and roles come from the backup. `batch` says whether the
+    /// backup's leases are kept.
     ///
     /// # Errors
     /// As `renew`.
@@ -108,7 +108,7 @@ impl Machine {
         let membership = former.membership.clone();
         let mut leases: Vec<_> = former.leases.ids().map(|id| LeaseChange::Ended { id }).collect();
         let above = former.numbers.revision.max(backup.root.numbers.revision) + 1;
-        // Kept leases restart with generations that no expiry still in the log can name.
+        // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
         backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
         let bump = above - backup.root.numbers.revision;
         let revision = backup.renew_with(LeasePolicy::from_batch(batch), bump, at, Bytes::new())?;

@@ -1,8 +1,8 @@
-//! Why something did not go through inside the machine.
+//! The state machine's internal error type.
 
 use crate::model::{Failure, Fault, Rejection};
 
-/// Why a command or a read did not go through.
+/// The reason why a command or a read failed.
 #[derive(Debug)]
 pub(crate) enum Stop {
     Rejected(Rejection),

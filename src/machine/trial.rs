@@ -1,7 +1,7 @@
-//! Applying a proposal to a copy of the state that nobody sees: what would become of it now.
+//! Dry runs: applies a proposal to a private copy of the state to see what it would do.
 //!
-//! Invariant: it leaves no trace. The copy shares its keys with the state that is read, whose accounts of what is in
-//! memory are not to be touched, so it has values that keep none.
+//! Invariant: a dry run leaves no trace. The copy shares its keys with the live state, whose value cache accounting
+//! must not change, so it gets a `Values` that does no accounting.
 
 use crate::machine::apply::Outcome;
 use crate::machine::read::View;
@@ -10,16 +10,16 @@ use crate::machine::writer::Machine;
 use crate::model::{Fault, Proposal, RevisionEvents};
 use std::sync::Arc;
 
-/// What would come of a proposal.
+/// The result of a dry run.
 #[derive(Debug)]
 pub struct Trial {
     pub outcome: Outcome,
-    /// Of the revision that it would make.
+    /// The events that the proposal would produce.
     pub events: Vec<RevisionEvents>,
 }
 
 impl View {
-    /// The time of its batch would be the wall clock's, unless log time is ahead of that.
+    /// Applies a proposal as a dry run, at `wall_ms` or the current log time, whichever is later.
     ///
     /// # Errors
     /// A fault of the block store.

@@ -1,11 +1,12 @@
-//! Removing what compaction made unreadable, in bounded steps between batches.
+//! Removes data that compaction made unreadable, in bounded steps between batches.
 //!
-//! First the index: the stored records above the last step and up to the compacted revision name
-//! the keys that changed, and each loses the versions that can't be read any more; deletes at the
-//! compacted revision itself stay until the next compaction, since its events are still told. Then, once no
-//! reader holds a root from before that, the block store. Only the change of the index needs the machine:
-//! records are read, and blocks trimmed, beside the batches.
-//! Invariants: no answer and no hash depends on how far this has come; one step at a time.
+//! The index is trimmed first. The stored records between the previous step and the compacted revision name the keys
+//! that changed, and each of these keys loses its unreadable versions. Deletes at the compacted revision itself stay
+//! until the next compaction, because watchers can still get that revision's events. The block store is trimmed once no
+//! reader holds an older root. Only the index update needs the machine; reading records and trimming blocks run
+//! concurrently with apply.
+//!
+//! Invariants: no reply and no hash depends on how far trimming has got. Only one step runs at a time.
 
 use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
@@ -18,18 +19,18 @@ use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
 
-/// What is left of a step.
+/// What the caller should do after `Reader::trim`.
 #[derive(Debug)]
 pub enum TrimStep {
-    /// For `Machine::trim_index`.
+    /// Pass this to `Machine::trim_index`.
     Index(Compacted),
-    /// There is more to do now.
+    /// More work is ready now.
     More,
-    /// There is nothing to do, or somebody still holds what would be removed.
+    /// There is nothing to do, or a reader or an image still holds the data to remove.
     Rest,
 }
 
-/// Keys written above one revision and up to another, which is not above the compacted one, and may lose versions.
+/// Keys that may lose versions: those written after `above` and up to `upto`, which is at most the compacted revision.
 pub struct Compacted {
     values: Arc<Values>,
     above: Revision,
@@ -43,19 +44,19 @@ impl fmt::Debug for Compacted {
     }
 }
 
-/// What a change of the index leaves to do without the machine.
+/// The cleanup left after `Machine::trim_index`. It does not need the machine.
 #[must_use]
 #[derive(Debug)]
 pub struct Trimmed {
     values: Arc<Values>,
-    /// No versions of the new index: those that it lost now, and those that writes took out before.
+    /// Versions that are no longer indexed: those that this step removed, and those that earlier writes removed.
     dead: [Vec<Place>; 2],
-    /// Held to the end: what only it had is freed with it.
+    /// The previous root. Data that only it refers to is freed when this struct is dropped.
     _former: Option<Arc<Root>>,
 }
 
 impl Trimmed {
-    /// Tells the block store what is needed no more.
+    /// Marks the removed versions as dead in the block store.
     pub fn finish(self) {
         for place in self.dead.iter().flatten() {
             self.values.store.note_dead(place.main, place.sub);
@@ -65,8 +66,8 @@ impl Trimmed {
 }
 
 impl Reader {
-    /// The part of a step that needs no machine, after looking at about `budget` records. When a reader or an
-    /// image still holds what would be removed, it goes on with a later call, so call it after a rest too.
+    /// Runs the part of a trim step that does not need the machine, examining about `budget` records. Data that a
+    /// reader or an image still holds is left for a later call, so call this again after `Rest` too.
     ///
     /// # Errors
     /// A fault of the block store.
@@ -79,7 +80,7 @@ impl Reader {
         if root.values.trimmed() >= upto || self.published.oldest_trimmed(&root.values) < upto {
             return Ok(TrimStep::Rest);
         }
-        // What this root does not need of those revisions, no later one does.
+        // If this root does not need a record of those revisions, no later root does.
         let needed = |main, sub, record: &Record| root.index.get(&record.key).is_some_and(|key| key.has(main, sub));
         let progress = root.values.store.trim(upto, &needed, budget.max(1))?;
         if !progress.more && !progress.pinned {
@@ -93,12 +94,12 @@ impl Root {
     fn compacted(&self, budget: usize) -> Result<Compacted, Fault> {
         let (above, compacted) = (self.trimmed, self.numbers.compacted);
         let store = &self.values.store;
-        // The deletes at the revision of the compaction before were kept for its events.
+        // The deletes at the previous compacted revision were kept for that revision's events.
         let before = store.walk(above, 1)?.into_iter().filter(|record| record.main == above);
         let records = store.walk(above + 1, budget)?;
         let within = records.partition_point(|record| record.main <= compacted);
         let reached = if within < records.len() { None } else { records.last().map(|record| record.main) };
-        // To have looked for them once makes the machine's look a short one.
+        // Looking the keys up here first shortens the machine's own lookups.
         let loses = |record: &Record| {
             let key = self.index.get(&record.key);
             key.is_some_and(|key| key.losses(record.main, compacted) != (0, false))
@@ -110,18 +111,18 @@ impl Root {
 }
 
 impl Machine {
-    /// Takes out of the index what can't be read any more.
+    /// Removes unreadable versions from the index.
     pub fn trim_index(&mut self, compacted: &Compacted) -> Trimmed {
         let mut dead = Vec::with_capacity(compacted.keys.len());
         let (mut outlived, mut former) = (Vec::new(), None);
-        // Otherwise an image was installed since.
+        // Skip the step if an image was installed in the meantime.
         if Arc::ptr_eq(&self.values, &compacted.values) && self.root.trimmed == compacted.above {
             for (key, main) in &compacted.keys {
                 self.trim_key(key, *main, &mut dead);
             }
             self.root.trimmed = compacted.upto;
             if self.root.trimmed == self.root.numbers.compacted {
-                // Not earlier: a root that was trimmed up to the compaction before may still be read from.
+                // Release these only now: a root trimmed up to the previous compaction may still have readers.
                 outlived = std::mem::take(&mut self.outlived);
             }
             former = Some(self.published.publish(self.root.clone()));
@@ -129,8 +130,8 @@ impl Machine {
         Trimmed { values: Arc::clone(&compacted.values), dead: [dead, outlived], _former: former }
     }
 
-    /// Removes what a key's write at `main` made unreadable once that is compacted: as a rule the one
-    /// version before it, so that a step over a hot key's records is not longer than others.
+    /// Removes the versions that a key's write at `main` superseded, now that it is compacted. That is usually one
+    /// version, so a step over a hot key's records takes no longer than any other.
     fn trim_key(&mut self, key: &[u8], main: Revision, dead: &mut Vec<Place>) {
         let compacted = self.root.numbers.compacted;
         let index = &mut self.root.index;

@@ -1,4 +1,4 @@
-//! The single writer: owns the working state, publishes it after every batch.
+//! The single writer. It owns the working state and publishes it after every batch.
 
 use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
@@ -13,14 +13,14 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Bytes of current values kept in memory.
+    /// The memory budget for caching current values, in bytes.
     pub value_cache_bytes: u64,
     /// The quota of an empty store; afterwards `Command::SetQuota` decides. Must be the same on all
     /// members, so leave it alone outside tests.
     pub quota_bytes: u64,
-    /// Idempotency records kept at most. Must be the same on all members, too.
+    /// The maximum number of idempotency records. Must also be the same on all members.
     pub idempotency_records_max: usize,
-    /// Called often by the threads that load an image.
+    /// A hook that the threads loading an image call often, to yield the CPU.
     pub give_way: fn(),
 }
 
@@ -35,10 +35,10 @@ impl Default for Options {
     }
 }
 
-/// What whoever counts a lease's time must know.
+/// A lease event that the owner of the lease timers must know about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaseChange {
-    /// Granted, renewed through the log, or given a TTL: it has the whole of it from now on.
+    /// The lease was granted, renewed through the log, or given a TTL. Its full TTL starts now.
     Started {
         id: LeaseId,
         ttl_ms: u64,
@@ -52,21 +52,21 @@ pub struct Machine {
     pub(super) root: Root,
     pub(super) published: Arc<Published>,
     pub(super) values: Arc<Values>,
-    /// Records of the batch under way, not yet in the block store.
+    /// Records of the current batch that are not in the block store yet.
     pub(super) pending: Vec<Arc<Record>>,
-    /// What the batch under way did to leases, in order.
+    /// The current batch's lease changes, in order.
     pub(super) lease_changes: Vec<LeaseChange>,
-    /// The term of the entry under way.
+    /// The term of the entry being applied.
     pub(super) term: u64,
-    /// The user whose proposal is under way, if that is kept.
+    /// The user that made the current proposal, if authors are recorded.
     pub(super) author: Option<Arc<str>>,
-    /// In a namespace: whether the cluster has authentication.
+    /// Whether the cluster has authentication enabled. Set only in namespaces other than `default`.
     pub(super) is_guarded: bool,
-    /// The bytes that were to be used when the quota refused it last.
+    /// The total usage, in bytes, that the quota most recently refused.
     pub(super) wanted_bytes: u64,
     pub(super) hand: Hand,
     pub(super) content_types: ContentTypes,
-    /// Versions that left the index when their keys were written, of which the block store is yet to be told.
+    /// Versions that writes removed from the index, and that are not yet marked dead in the block store.
     pub(super) outlived: Vec<Place>,
 }
 
@@ -77,7 +77,7 @@ impl fmt::Debug for Machine {
 }
 
 impl Machine {
-    /// The empty store, over an empty block store.
+    /// Creates an empty store. The block store must be empty.
     #[must_use]
     pub fn new(store: Arc<BlockStore>, options: &Options) -> Self {
         let values = Arc::new(Values::new(store, options.value_cache_bytes));
@@ -102,7 +102,7 @@ impl Machine {
         }
     }
 
-    /// Notes a log entry without proposals: a blank one, or a membership.
+    /// Applies a log entry without proposals: a blank entry or a membership change.
     ///
     /// # Errors
     /// A fault if the log went backwards.
@@ -124,7 +124,7 @@ impl Machine {
         self.published.publish(self.root.clone());
     }
 
-    /// Takes over the state of a machine made from an image. Readers of this machine go on with it.
+    /// Replaces the state with that of a machine loaded from an image. Existing readers see the new state.
     pub fn install(&mut self, mut restored: Self) {
         restored.take_over_readers(self);
         *self = restored;
@@ -135,7 +135,6 @@ impl Machine {
         self.publish();
     }
 
-    /// The hash of the state as it is now.
     #[must_use]
     pub fn state_hash(&self) -> u128 {
         self.root.state_hash()
@@ -146,7 +145,7 @@ impl Machine {
         self.root.applied
     }
 
-    /// The last membership, and where in the log it stood.
+    /// Returns the log position and content of the last membership entry.
     #[must_use]
     pub fn membership(&self) -> Option<(Option<LogPosition>, Bytes)> {
         self.root.membership.clone()
@@ -165,7 +164,7 @@ pub(super) fn ensure_in_order(last: Option<LogPosition>, at: LogPosition) -> Res
     }
 }
 
-/// The few content types in use, so that a million keys share one string.
+/// Interns the few content types in use, so that a million keys share one string.
 #[derive(Debug, Default)]
 pub(super) struct ContentTypes {
     recent: Vec<Arc<str>>,

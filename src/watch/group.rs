@@ -1,11 +1,11 @@
-//! Watchers of one reader that are up with the hub, read for together: an event that a hundred of them hear
-//! wakes one task and is looked up in the ring once.
+//! Reads on behalf of all caught-up watchers of one reader. An event that matches a hundred of them wakes one task and
+//! is looked up in the ring once.
 //!
-//! A watcher joins when it has nothing left to hand out, and from then on sleeps: the hub leaves word for the
-//! group in its place. Whatever the group cannot do for it (its reader has no room, the ring has moved on) sends
-//! it back on its own way from the revision concerned, with nothing lost or doubled.
+//! A watcher joins when it has nothing left to deliver, and then sleeps: the hub notifies the group instead. If the
+//! group cannot serve it, because its reader has no room or the ring has moved on, the watcher leaves and reads by
+//! itself from that revision. No event is lost or duplicated.
 //!
-//! Invariant: everything below `next` that a member wants was handed out for it, or lies before its `from`.
+//! Invariant: every event below `next` that a member wants has been delivered for it, or lies before its `from`.
 
 use super::index::{Index, Parts};
 use super::live::{Live, Registration, Shared, Slot};
@@ -17,15 +17,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// What a reader knows one of its watchers by. It means nothing to the hub.
+/// A reader's label for one of its watchers. The hub does not interpret it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tag {
     pub id: i64,
-    /// Whether its events are to come with what was there before.
+    /// Whether the watcher's events should include the previous value.
     pub prev: bool,
 }
 
-/// What is at hand for one member: whole revisions in order, never none.
+/// The events ready for one member: one or more whole revisions, in order.
 #[derive(Debug)]
 pub struct Handed<'a> {
     pub tag: Tag,
@@ -33,7 +33,7 @@ pub struct Handed<'a> {
     pub revisions: Vec<RevisionEvents>,
 }
 
-/// A cheap handle. For watchers that are all polled by the task that reads the group.
+/// A cheap handle to a group. The task that reads the group must also poll all of its watchers.
 #[derive(Debug, Clone)]
 pub struct Group {
     inner: Arc<Inner>,
@@ -44,7 +44,7 @@ struct Inner {
     shared: Arc<Shared>,
     slot: Arc<Slot>,
     id: u64,
-    /// Taken before the hub's lock, never after it.
+    /// Lock order: take this before the hub's lock, never after it.
     members: Mutex<Members>,
 }
 
@@ -53,7 +53,7 @@ struct Members {
     index: Index<u64>,
     members: BTreeMap<u64, Member>,
     next: Revision,
-    /// The ring holds more than was read.
+    /// Whether the ring holds more than has been read.
     behind: bool,
 }
 
@@ -62,11 +62,11 @@ struct Member {
     tag: Tag,
     wanted: Wanted,
     parts: Arc<Parts>,
-    /// Its own.
+    /// The watcher's own slot.
     slot: Arc<Slot>,
-    /// The first revision that is the group's to hand out.
+    /// The first revision that the group delivers for this member.
     from: Revision,
-    /// What the reading under way has found.
+    /// The events that the current read has found for this member.
     found: Vec<RevisionEvents>,
 }
 
@@ -76,13 +76,13 @@ impl Group {
         Self { inner: Arc::new(Inner { shared, slot, id, members: Mutex::new(members) }) }
     }
 
-    /// Returns when there may be something for a member. May be dropped and asked for again.
+    /// Waits until there may be events for a member. Cancel-safe.
     pub async fn heard(&self) {
         self.inner.slot.wake.heard().await;
     }
 
-    /// Hands out what is at hand, for each member in turn; never waits. A member for which `hand` says no goes
-    /// its own way from there. True if there is more, of which it is heard again.
+    /// Passes each member's ready events to `hand`, without waiting. If `hand` returns false, that member leaves the
+    /// group and reads those events by itself. Returns true if more events remain, in which case `heard` wakes again.
     pub fn read(&self, mut hand: impl FnMut(Handed<'_>) -> bool) -> bool {
         let Inner { shared, slot, members, .. } = &*self.inner;
         let mut members = members.lock();
@@ -114,9 +114,9 @@ impl Group {
         more
     }
 
-    /// Reads on for a watcher that has handed out everything before `next`, unless the hub has left word for it
-    /// meanwhile, or it is not as far as the group. The first revision that is the group's to hand out, if it is a
-    /// member now.
+    /// Takes over reading for a watcher that has delivered everything before `next`, and returns the first revision
+    /// that the group will deliver. Returns `None` if the hub has notified the watcher meanwhile, or if the watcher is
+    /// behind the group.
     pub(super) fn take_in(
         &self,
         registration: &Registration,
@@ -130,7 +130,7 @@ impl Group {
         if registration.slot.peek().is_some() {
             return None;
         }
-        // What was matched before this lock left no word for it; what is matched after it is the group's.
+        // Nothing matched before this lock concerns the watcher. Everything matched after it goes to the group.
         let unmatched = shared.matched() + 1;
         let from = next.max(unmatched);
         if members.members.is_empty() {
@@ -148,24 +148,24 @@ impl Group {
         Some(from)
     }
 
-    /// Whom the group reads for now, and up to which revision it has handed out everything for them. Who begins in
-    /// the future is among them.
+    /// Returns the revision up to which the group has delivered everything, and the tag ids of its current members,
+    /// including those with a future start.
     #[must_use]
     pub fn standing(&self) -> (Revision, BTreeSet<i64>) {
         let ids = self.inner.members.lock().members.values().map(|member| member.tag.id).collect();
         (self.position() - 1, ids)
     }
 
-    /// The watcher ends.
+    /// Removes a watcher that is being dropped.
     pub(super) fn forget(&self, id: u64) {
         self.inner.members.lock().remove(id);
     }
 
-    /// Everything below this revision was handed out for its members.
+    /// Returns the revision below which everything has been delivered for the members.
     pub(super) fn position(&self) -> Revision {
         let Inner { shared, slot, members, .. } = &*self.inner;
         let members = members.lock();
-        // In this order, as for a watcher.
+        // Read `matched` before the hint, as in `Watcher::progress`.
         let matched = shared.matched();
         match slot.peek() {
             _ if members.behind => members.next,
@@ -176,19 +176,19 @@ impl Group {
 }
 
 impl Members {
-    /// Who wants something of this revision.
+    /// Queues a revision's events for the members that want them, and adds those members to `told`.
     fn find(&mut self, all: &RevisionEvents, told: &mut Vec<u64>) {
         let mut hit = Vec::new();
         for event in all.events.iter() {
             self.index.matching(&event.kv.key, |id| hit.push(*id));
         }
-        // By several events, or by targets that overlap.
+        // A member can be hit by several events, or through overlapping targets.
         hit.sort_unstable();
         hit.dedup();
         for id in hit {
             let Some(member) = self.members.get_mut(&id).filter(|member| member.from <= all.revision) else { continue };
             let events = match &all.events[..] {
-                // That a target shows it, the index has said.
+                // The index has already matched the key, so only the kind needs checking.
                 [event] => member.wanted.is_of_kind(event).then(|| all.clone()),
                 _ => member.wanted.of(all),
             };
@@ -200,7 +200,7 @@ impl Members {
         }
     }
 
-    /// How many events were handed out.
+    /// Passes a member's events to `hand` and returns how many were delivered. Removes the member if `hand` refuses.
     fn hand(&mut self, shared: &Shared, id: u64, hand: &mut impl FnMut(Handed<'_>) -> bool) -> u64 {
         let Some(member) = self.members.get_mut(&id) else { return 0 };
         let revisions = std::mem::take(&mut member.found);
@@ -215,7 +215,7 @@ impl Members {
         0
     }
 
-    /// What they are to hear is no longer in the ring.
+    /// Makes all members read by themselves, because their next events are no longer in the ring.
     fn send_all_away(&mut self, shared: &Shared) {
         let mut live = shared.live.lock();
         self.index = Index::new();
@@ -233,7 +233,7 @@ impl Members {
 }
 
 impl Member {
-    /// As if the hub had just matched this revision for it, which it reads from.
+    /// Makes the watcher read by itself from `first`, as if the hub had just matched that revision for it.
     fn send_away(self, live: &mut Live, id: u64, first: Revision) {
         live.index.insert(&self.parts, id, &self.slot);
         self.slot.grouped.store(false, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! The hub: takes events from apply, and tells watchers that there is something for them.
+//! The hub: takes events from apply, and wakes the watchers that they match.
 
 use super::History;
 use super::group::Group;
@@ -17,7 +17,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use tokio::sync::{Notify, Semaphore};
 
-/// Readers woken before the hub's task lets others run: each has something to do, and requests should not have to wait for thousands of them.
+/// The number of readers that the hub's task wakes before it yields. Each has work to do, and requests should not wait
+/// behind thousands of them.
 const WAKE_MAX: usize = 16;
 
 /// A cheap handle on a member's hub.
@@ -29,24 +30,24 @@ pub struct Hub {
 /// How far the streams are behind what was published.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// Revisions that the slowest stream has yet to hand out or skip; 0 if none waits for its reader.
+    /// The number of revisions that the slowest stream has yet to deliver or skip. 0 if no stream has any waiting.
     pub slowest_revisions: u64,
-    /// Streams that are served from history now.
+    /// The number of streams that are currently reading from history.
     pub catching_up: usize,
 }
 
-/// A stream whose reader has not taken yet what was published some time ago.
+/// A stream whose reader has not yet taken events that were published some time ago.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slow {
-    /// From the first revision that waits for it to the newest.
+    /// The number of revisions from the first one waiting to the newest.
     pub revisions: u64,
-    /// It is served from history now.
+    /// Whether the stream is currently reading from history.
     pub in_history: bool,
     pub ranges: Vec<KeyRange>,
     pub reader: Reader,
 }
 
-/// A range that is watched, as far as its watchers see it, and by how many.
+/// The visible part of a watched range, and its number of watchers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watched {
     pub range: KeyRange,
@@ -54,15 +55,15 @@ pub struct Watched {
 }
 
 impl Hub {
-    /// A hub for a store that stands at `history.revision()`. Someone must run `run`.
+    /// Creates a hub that starts at `history.revision()`. The caller must spawn `run`.
     #[must_use]
     pub fn new(history: Arc<dyn History>, options: HubOptions, tasks: TaskSet, metrics: Metrics) -> Self {
         let catch_ups = Arc::new(Semaphore::new(options.catch_ups));
         Self::with(history, options, tasks, metrics, catch_ups, true)
     }
 
-    /// A hub for another store, which shares this one's limit on history reads. There can be thousands of these, so
-    /// they keep no events while nobody watches.
+    /// Creates a hub for another store, sharing this one's limit on history reads. There can be thousands of these, so
+    /// they keep no events while they have no watchers.
     pub(super) fn beside(&self, history: Arc<dyn History>, options: HubOptions) -> Self {
         let Shared { tasks, metrics, catch_ups, .. } = &*self.shared;
         Self::with(history, options, tasks.clone(), metrics.clone(), Arc::clone(catch_ups), false)
@@ -94,7 +95,7 @@ impl Hub {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Has it run by a task of the member's.
+    /// Spawns `run` on the member's task set.
     pub(super) fn start(self) {
         self.shared.tasks.clone().spawn("watch hub", self.run());
     }
@@ -103,13 +104,13 @@ impl Hub {
         !self.shared.keeps_unwatched_events && self.streams() == 0
     }
 
-    /// There is nothing to watch any more: the watchers end.
+    /// Shuts the hub down and ends its watchers.
     pub(super) fn end(&self) {
         drop(Over(&self.shared));
         self.shared.published.notify_one();
     }
 
-    /// Called by apply once the revisions are readable, in strictly rising order. Waits for no watcher.
+    /// Publishes revisions, which must be readable already and in strictly ascending order. Never waits for a watcher.
     pub fn publish(&self, revisions: &[RevisionEvents]) {
         if revisions.is_empty() {
             return;
@@ -123,14 +124,14 @@ impl Hub {
         self.wake();
     }
 
-    /// Called when the store has jumped to `revision` without publishing what led there (a snapshot
-    /// was installed) and that revision is readable: every watcher reads on from history.
+    /// Makes every watcher continue from history. Call this when the store has jumped to `revision` without publishing
+    /// the revisions before it, as after a snapshot install, and `revision` is readable.
     pub fn reset(&self, revision: Revision) {
         self.shared.ring.write().reset(revision);
         self.wake();
     }
 
-    /// Has every watcher answer with `Nudged`: something that its caller goes by has changed.
+    /// Makes every watcher return `Nudged`, to signal that something its caller depends on has changed.
     pub fn nudge(&self) {
         for slot in self.shared.live.lock().slots.values() {
             slot.nudged.store(true, Ordering::Release);
@@ -150,13 +151,13 @@ impl Hub {
         self.shared.ring.read().revision()
     }
 
-    /// Streams and waits that are open.
+    /// Returns the number of open streams and key waits.
     #[must_use]
     pub fn streams(&self) -> usize {
         self.shared.streams.load(Ordering::Acquire)
     }
 
-    /// The ranges of live watchers that show one of these keys.
+    /// Returns the watched ranges in which any of these keys is visible.
     #[must_use]
     pub fn watched(&self, keys: &[Bytes]) -> Vec<Watched> {
         let mut ranges: BTreeMap<KeyRange, usize> = BTreeMap::new();
@@ -171,7 +172,7 @@ impl Hub {
         ranges.into_iter().map(watched).collect()
     }
 
-    /// Looks at every stream: for a scrape of metrics, not for a hot path.
+    /// Measures how far streams are behind. Visits every stream, so use it for metrics scrapes, not on a hot path.
     #[must_use]
     pub fn lag(&self) -> Lag {
         let published = self.revision();
@@ -187,8 +188,7 @@ impl Hub {
         }
     }
 
-    /// The streams for which something has waited since `published` was the newest revision, the slowest first. Looks at
-    /// every stream.
+    /// Returns the streams that still have a revision up to `published` waiting, slowest first. Visits every stream.
     #[must_use]
     pub fn slow(&self, published: Revision, most: usize) -> Vec<Slow> {
         let newest = self.revision();
@@ -205,7 +205,8 @@ impl Hub {
         slow.into_iter().take(most).map(told).collect()
     }
 
-    /// Matches what is published against the live watchers until the node stops or the store ends; they end with it.
+    /// Matches published events against the live watchers until the node stops or the hub is ended. Then ends the
+    /// watchers.
     pub async fn run(self) {
         let _over = Over(&self.shared);
         let stopping = self.shared.tasks.stopping().clone();
@@ -222,7 +223,8 @@ impl Hub {
         }
     }
 
-    /// Starts a watch. `Compacted` if its start is gone already; a start in the future just waits.
+    /// Starts a watch. Fails with `Compacted` if the start revision is already compacted. A watch with a future start
+    /// waits.
     pub fn watch(&self, spec: WatchSpec) -> Result<Watcher, Failure> {
         let count = spec.targets.len();
         if count == 0 || count > limits::WATCH_TARGETS_MAX {
@@ -238,13 +240,13 @@ impl Hub {
         Ok(Watcher::new(registration, spec, next))
     }
 
-    /// Waits for changes of one key, without their content. Register first, then read the key, then wait.
+    /// Registers a wait for changes to one key, without their content. Register first, then read the key, then wait.
     pub fn wait_key(&self, key: Bytes) -> Result<KeyWait, Failure> {
         let (registration, _) = self.shared.register(parts_of(&[KeyRange::key(key)]))?;
         Ok(KeyWait::new(registration))
     }
 
-    /// For watchers that one task polls.
+    /// Creates a group for watchers that are polled by one task.
     #[must_use]
     pub fn group(&self) -> Group {
         let mut live = self.shared.live.lock();

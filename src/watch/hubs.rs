@@ -1,7 +1,7 @@
-//! One hub for each namespace. The hub of `default` is made at start, the others for their first watcher.
+//! One hub per namespace. The hub of `default` is created at startup, the others when their first watcher arrives.
 //!
-//! Invariants: a hub hears of every revision that its store gets after the hub was made; the watchers of a namespace
-//! end with it.
+//! Invariants: a hub is notified of every revision that its store gets after the hub was created. A namespace's
+//! watchers end when it is deleted.
 
 use super::HubOptions;
 use super::hub::{Hub, Lag, Slow};
@@ -13,11 +13,11 @@ use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A cheap handle.
+/// A cheap handle to the hubs of all namespaces.
 #[derive(Debug, Clone)]
 pub struct Hubs {
     all: Arc<RwLock<BTreeMap<NamespaceId, Hub>>>,
-    /// Also in `all`. New hubs share its tasks, metrics and limit on history reads.
+    /// The hub of `default`, which is also in `all`. New hubs share its tasks, metrics and limit on history reads.
     default: Hub,
 }
 
@@ -34,10 +34,10 @@ impl Hubs {
         &self.default
     }
 
-    /// The hub of a namespace.
+    /// Returns a namespace's hub, creating it if necessary.
     ///
     /// # Errors
-    /// `NamespaceNotFound`: it was deleted.
+    /// `NamespaceNotFound` if the namespace was deleted.
     pub fn of(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
         if let Some(hub) = self.all.read().get(&namespace) {
             return Ok(hub.clone());
@@ -46,7 +46,7 @@ impl Hubs {
         // The lock is held for this lookup: `remove_namespace` is called only after the reader is gone.
         let reader = readers.of(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
         let hub = all.entry(namespace).or_insert_with(|| {
-            // Revisions that can be read by now may still be published. `publish` skips them.
+            // Revisions that are already readable may still be published later. `publish` skips them.
             let options = HubOptions {
                 ring_bytes: limits::WATCH_RING_BYTES_BESIDE,
                 streams: limits::WATCH_STREAMS_BESIDE,
@@ -59,7 +59,7 @@ impl Hubs {
         Ok(hub.clone())
     }
 
-    /// Called by apply once the revisions are readable.
+    /// Passes a namespace's changes to its hub. Apply calls this once the revisions are readable.
     pub fn publish(&self, Changes { namespace, events, replaced_at, .. }: &Changes) {
         let Some(hub) = self.all.read().get(namespace).cloned() else { return };
         match (replaced_at, events.last()) {
@@ -91,7 +91,7 @@ impl Hubs {
         self.all.read().iter().map(|(namespace, hub)| (*namespace, hub.revision())).collect()
     }
 
-    /// How far streams are behind, over all namespaces. It looks at every stream.
+    /// Returns how far streams are behind, across all namespaces. Visits every stream.
     pub(crate) fn lag(&self) -> Lag {
         let hubs = self.all.read().clone();
         hubs.values().map(Hub::lag).fold(Lag::default(), |total, lag| Lag {

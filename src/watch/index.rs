@@ -1,4 +1,4 @@
-//! Who is woken by a key: an exact-key map for single keys and an interval tree for ranges.
+//! Finds the watchers of a key: an exact-key map for single keys and an interval tree for ranges.
 
 use super::intervals::Intervals;
 use crate::model::KeyRange;
@@ -11,10 +11,10 @@ pub(super) struct Index<T> {
     ranges: Intervals<T>,
 }
 
-/// The parts of a watcher's targets that can match, each once.
+/// The parts of a watcher's targets that can match, without duplicates.
 pub(super) type Parts = BTreeSet<KeyRange>;
 
-/// What of `targets` can be seen at all: empty ranges dropped, the hidden prefix cut out.
+/// Returns the visible parts of `targets`: drops empty ranges and cuts out the hidden prefix.
 pub(super) fn parts_of(targets: &[KeyRange]) -> Parts {
     targets.iter().flat_map(KeyRange::visible_parts).collect()
 }
@@ -50,8 +50,8 @@ impl<T: Clone> Index<T> {
         }
     }
 
-    /// Calls `hit` for whoever watches `key`, once per matching part. Returns the cost: tree nodes
-    /// visited and members hit, the exact map counting as one node.
+    /// Calls `hit` for each watcher of `key`, once per matching part. Returns the cost: tree nodes visited plus members
+    /// hit, with the exact-key map counted as one node.
     pub(super) fn matching(&self, key: &[u8], mut hit: impl FnMut(&T)) -> usize {
         let mut hits = 0;
         let mut count = |member: &T| {
@@ -65,7 +65,7 @@ impl<T: Clone> Index<T> {
         1 + visited + hits
     }
 
-    /// Calls `hit` for each range by which `key` is watched, with how many watch it.
+    /// Calls `hit` for each watched range that contains `key`, with its number of watchers.
     pub(super) fn watched(&self, key: &Bytes, mut hit: impl FnMut(&KeyRange, usize)) {
         if let Some(members) = self.exact.get(key) {
             hit(&KeyRange::key(key.clone()), members.len());

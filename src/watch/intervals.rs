@@ -1,8 +1,8 @@
-//! An interval tree: which of many key ranges contain a key, without looking at the others.
+//! An interval tree: finds the key ranges that contain a key without visiting the others.
 //!
-//! A treap ordered by `(start, end)`, each node knowing the greatest end below it. Equal ranges share
-//! a node, so that ten thousand watchers of one prefix are one node. Priorities come from a counter
-//! through a mixing function: callers choose ranges, not priorities, so the depth stays logarithmic.
+//! It is a treap ordered by `(start, end)`, in which each node stores the greatest end in its subtree. Equal ranges
+//! share a node, so ten thousand watchers of one prefix are one node. Priorities come from a counter passed through a
+//! mixing function. Callers choose ranges, not priorities, so the depth stays logarithmic.
 
 use crate::model::KeyRange;
 use bytes::Bytes;
@@ -129,7 +129,7 @@ fn insert<T>(link: Link<T>, mut new: Box<Node<T>>) -> Link<T> {
     }
 }
 
-/// The nodes before `range` and those after it. `range` itself is not in the tree.
+/// Splits a tree into the nodes before `range` and those after it. `range` itself must not be in the tree.
 fn split<T>(link: Link<T>, range: &KeyRange) -> (Link<T>, Link<T>) {
     let Some(mut node) = link else { return (None, None) };
     if compare(&node.range, range).is_lt() {

@@ -1,9 +1,9 @@
-//! The state that a hub shares with its watchers: the ring, and who is live.
+//! The state that a hub shares with its watchers: the ring and the set of live watchers.
 //!
-//! Publishing touches only the ring. Matching runs in the hub's own task, behind the published
-//! revision by a moment; `matched` says how far. A watcher's `Slot` holds the first matching revision
-//! that its reader has not taken yet; the reader clears it *before* it looks at the ring, so whatever
-//! is matched later sets it again, and nothing falls between.
+//! Publishing touches only the ring. Matching runs in the hub's own task, slightly behind the published revision;
+//! `matched` says how far it has got. A watcher's `Slot` holds a hint: the first matching revision that its reader has
+//! not taken yet. The reader clears the hint *before* it reads the ring, so any later match sets it again and no event
+//! is missed.
 
 use super::History;
 use super::index::{Index, Parts};
@@ -18,17 +18,17 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, Semaphore};
 
-/// Revisions matched before the hub's task lets others run.
+/// The number of events that the hub's task matches before it yields.
 const MATCH_EVENTS_MAX: usize = 512;
 
 #[derive(Debug, Clone)]
 pub struct HubOptions {
     pub ring_bytes: usize,
-    /// What a stream takes at once; the rest waits in the ring or in history.
+    /// The most events that a stream takes at once. The rest waits in the ring or in history.
     pub queue_events: usize,
     pub queue_bytes: usize,
     pub streams: usize,
-    /// History reads running at once.
+    /// The maximum number of concurrent history reads.
     pub catch_ups: usize,
 }
 
@@ -51,11 +51,11 @@ pub(super) struct Shared {
     pub(super) live: Mutex<Live>,
     /// Every revision up to this one has been matched against the live watchers.
     pub(super) matched: AtomicI64,
-    /// Streams registered; read by the publisher to skip waking a hub that has nobody to tell.
+    /// The number of registered streams. The publisher reads it to avoid waking a hub that has no watchers.
     pub(super) streams: AtomicUsize,
     pub(super) published: Notify,
-    /// The member is shutting down. Not the token of `tasks`: it has one lock, at which all watchers would meet
-    /// at every event. Set with `live` held.
+    /// Whether the hub has ended, as on shutdown. Set with `live` held. It is separate from the token of `tasks`, whose
+    /// single lock all watchers would contend for on every event.
     pub(super) over: AtomicBool,
     pub(super) keeps_unwatched_events: bool,
     pub(super) history: Arc<dyn History>,
@@ -66,35 +66,35 @@ pub(super) struct Shared {
 
 #[derive(Debug)]
 pub(super) struct Live {
-    /// Whom to leave word for, by the watcher: its own slot, or that of the group which reads for it.
+    /// The slot to notify for each watcher: its own, or that of the group that reads for it.
     pub(super) index: Index<Arc<Slot>>,
     pub(super) slots: BTreeMap<u64, Arc<Slot>>,
     pub(super) groups: BTreeMap<u64, Arc<Slot>>,
-    /// Who is to be woken, whatever it watches, once a revision is matched: by that revision and the watcher.
+    /// Watchers to wake once a revision is matched, whatever keys they watch. Keyed by revision and watcher id.
     pub(super) due: BTreeMap<(Revision, u64), Arc<Slot>>,
     pub(super) next_id: u64,
 }
 
-/// Where the hub leaves word for one reader.
+/// The mailbox through which the hub notifies one reader.
 #[derive(Debug, Default)]
 pub(super) struct Slot {
-    /// The first matching revision since the reader last looked; 0 is none.
+    /// The first matching revision since the reader last took the hint, or 0 if there is none.
     hint: AtomicI64,
     pub(super) wake: Signal,
-    /// The reader is to look at what does not come as an event.
+    /// Whether the reader must recheck something that does not arrive as an event.
     pub(super) nudged: AtomicBool,
-    /// A group reads for it. Set with `live` held.
+    /// Whether a group reads for this watcher. Set with `live` held.
     pub(super) grouped: AtomicBool,
-    /// The first revision that a lagging reader has not handed out; 0 if it does not lag.
+    /// The first revision that a lagging reader has not delivered, or 0 if it does not lag.
     pub(super) behind: AtomicI64,
     pub(super) in_history: AtomicBool,
-    /// What it follows, for who looks at slow readers.
+    /// The watched ranges, for reports on slow readers.
     pub(super) parts: Option<Arc<Parts>>,
     pub(super) reader: OnceLock<Reader>,
 }
 
 impl Slot {
-    /// The first revision that waits for the reader, if any does.
+    /// Returns the first revision that is waiting for the reader, if any.
     pub(super) fn first_due(&self) -> Option<Revision> {
         let waiting = [self.behind.load(Ordering::Relaxed), self.peek().unwrap_or(0)];
         waiting.into_iter().filter(|revision| *revision != 0).min()
@@ -106,15 +106,15 @@ impl Slot {
         }
     }
 
-    /// True if the reader is to be woken.
+    /// Sets the hint unless there already is one. Returns true if the reader must be woken.
     fn leave_word(&self, revision: Revision) -> bool {
-        // The hub comes here for every watcher of a group. Who took a word that is still seen here looks at the
-        // ring after it, and so after what is being matched was put there.
+        // This runs for every watcher of a group, so try a plain load first. A stale hint is harmless: a reader that
+        // has just taken it reads the ring afterwards, and the revision being matched is already there.
         self.hint.load(Ordering::Relaxed) == 0
             && self.hint.compare_exchange(0, revision, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
 
-    /// The first matching revision since the last call, if any. Call before looking at the ring.
+    /// Takes the first matching revision since the last call, if any. Call this before reading the ring.
     pub(super) fn take(&self) -> Option<Revision> {
         Some(self.hint.swap(0, Ordering::AcqRel)).filter(|hint| *hint != 0)
     }
@@ -129,26 +129,26 @@ impl Slot {
     }
 }
 
-/// Who reads a stream, for people to know: nothing goes by it.
+/// The client that reads a stream. It is for diagnostics only and affects no decision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reader {
     pub user: Option<Arc<str>>,
     pub address: Option<IpAddr>,
 }
 
-/// A place in the live set, given up when dropped.
+/// A watcher's entry in the live set. Dropping it removes the entry.
 #[derive(Debug)]
 pub(super) struct Registration {
     pub(super) shared: Arc<Shared>,
     pub(super) slot: Arc<Slot>,
     pub(super) id: u64,
     pub(super) parts: Arc<Parts>,
-    /// When it is to be woken.
+    /// The revision at which to wake the watcher.
     due: Option<Revision>,
 }
 
 impl Shared {
-    /// A place in the live set, and the newest revision published by then.
+    /// Adds a watcher to the live set. Also returns the newest revision published by then.
     pub(super) fn register(self: &Arc<Self>, parts: Parts) -> Result<(Registration, Revision), Failure> {
         let mut live = self.live.lock();
         if self.is_over() || self.tasks.stopping().is_cancelled() {
@@ -158,7 +158,7 @@ impl Shared {
             return Err(Failure::not_proposed(Why::TooManyStreams));
         }
         if live.slots.is_empty() {
-            // Nobody was there to match for.
+            // There were no watchers, so nothing published so far needs matching.
             self.matched.fetch_max(self.ring.read().revision(), Ordering::AcqRel);
         }
         live.next_id += 1;
@@ -170,13 +170,14 @@ impl Shared {
         self.streams.store(live.slots.len(), Ordering::Release);
         self.metrics.watchers.inc();
         drop(live);
-        // Read only now: whoever publishes after this lock sees the new stream, and what was published
-        // before it can be read by the caller.
+        // Read the revision only now: later publishers see the new stream, and the caller can read whatever was
+        // published earlier.
         let current = self.ring.read().revision();
         Ok((Registration { shared: Arc::clone(self), slot, id, parts, due: None }, current))
     }
 
-    /// Matches a bounded number of revisions, and gives those who are to be woken for them. True if there are more.
+    /// Matches a bounded number of revisions, and adds the slots to wake to `told`. Returns true if more revisions
+    /// remain.
     pub(super) fn match_some(&self, told: &mut Vec<Arc<Slot>>) -> bool {
         let mut tell = |slot: &Arc<Slot>, revision| {
             if slot.leave_word(revision) {
@@ -191,7 +192,7 @@ impl Shared {
         };
         let (matched, more) = match taken {
             Taken::None => return false,
-            // Too slow, or the store has jumped: each watcher has to look for itself.
+            // Matching fell behind the ring, or the store jumped. Every watcher has to check for itself.
             Taken::Gone => {
                 let alone = live.slots.values().filter(|slot| !slot.grouped.load(Ordering::Relaxed));
                 alone.chain(live.groups.values()).for_each(|slot| tell(slot, from));
@@ -239,7 +240,7 @@ impl Live {
 }
 
 impl Registration {
-    /// Has it woken once this revision is matched.
+    /// Schedules a wake-up for when `revision` has been matched.
     pub(super) fn wake_at(&mut self, revision: Revision) {
         if self.due.is_some() {
             return;
@@ -253,7 +254,7 @@ impl Registration {
         }
     }
 
-    /// A group reads for it.
+    /// Whether a group reads for this watcher.
     pub(super) fn is_grouped(&self) -> bool {
         self.slot.grouped.load(Ordering::Relaxed)
     }

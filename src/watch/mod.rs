@@ -1,16 +1,15 @@
-//! The watch hub (rank 3): who wants to hear of which keys, in revision order, in bounded memory.
+//! The watch hub (rank 3): delivers key changes to watchers, in revision order and in bounded memory.
 //!
-//! Apply publishes each revision's events once, into a bounded ring (`ring`), and goes on: its cost
-//! does not depend on how many watch. The hub's own task (`Hub::run`) matches what was published
-//! against the live watchers (`index`: an exact-key map and an interval tree) and only *wakes* those
-//! it concerns. Each watcher then reads on from its own position: out of the ring, or, once the ring
-//! has moved past it, out of the store's history at its own pace (`watcher`). So a slow watcher holds one
-//! position and at most one chunk of events, and nobody waits for it. For watchers that one task polls, and that
-//! are up with the hub, a `group` reads once.
+//! Apply publishes each revision's events once, into a bounded ring buffer (`ring`), and continues. Its cost does not
+//! depend on the number of watchers. The hub's own task (`Hub::run`) matches published events against the live watchers
+//! (`index`: an exact-key map and an interval tree) and only *wakes* those that match. Each watcher then reads from its
+//! own position (`watcher`): from the ring or, once the ring has moved past it, from the store's history at its own
+//! pace. So a slow watcher holds one position and at most one chunk of events, and blocks nothing. A `group` reads once
+//! for all caught-up watchers that one task polls.
 //!
-//! Invariants: a watcher gets every matching event after its start exactly once, in revision order,
-//! all events of a revision together; progress never runs ahead of what was handed out; a gap is
-//! only ever an explicit `Compacted`. It must not know protocols, HTTP, JSON or protobuf.
+//! Invariants: a watcher gets every matching event after its start exactly once, in revision order, with all events of
+//! a revision together. Progress never runs ahead of what was delivered. A gap is always reported as `Compacted`. This
+//! module must not know protocols, HTTP, JSON or protobuf.
 
 mod group;
 mod hub;
@@ -35,16 +34,15 @@ pub use watcher::{Closed, KeyWait, WatchItem, WatchSpec, Watcher};
 use crate::model::{EventPage, Fault, KeyRange, Revision};
 use std::fmt::Debug;
 
-/// The store's history, as of now at each call. The hub's publisher makes a revision readable here
-/// before it publishes it.
+/// Access to the store's history. Each call sees the current state. The publisher makes a revision readable here before
+/// it publishes that revision to the hub.
 pub trait History: Debug + Send + Sync + 'static {
     /// The newest revision that can be read.
     fn revision(&self) -> Revision;
-    /// Events of revisions below this one may be gone; from it on they are whole. 0: nothing is gone.
+    /// Returns the revision from which events are complete. Earlier ones may be gone. 0 if nothing was compacted.
     fn compacted_revision(&self) -> Revision;
-    /// The events that these ranges show from revision `from` on, in order, of each revision all: up to
-    /// about `max_records` of them. There may be none in what was looked at, which is at least one
-    /// revision if there is one. Blocks on the disk.
+    /// Returns about `max_records` events visible in `ranges`, from revision `from` on, in order and in whole
+    /// revisions. Scans at least one revision if there is one, but may find no events. Blocks on disk I/O.
     fn events(&self, ranges: &[KeyRange], from: Revision, max_records: usize) -> Result<EventPage, Fault>;
 }
 

@@ -1,11 +1,11 @@
-//! The newest events, in memory: what lets a watcher that lags a little catch up without the disk.
+//! A ring buffer of the newest events, which lets a slightly lagging watcher catch up without reading the disk.
 //!
-//! Invariant: holds every published revision above `floor`, in rising order, within its byte bound.
+//! Invariant: it holds every published revision above `floor`, in ascending order, within its byte limit.
 
 use crate::model::{Event, Revision, RevisionEvents};
 use std::collections::VecDeque;
 
-/// What an event costs besides its key and value.
+/// The memory that an event takes in addition to its key and value.
 const EVENT_OVERHEAD_BYTES: usize = 192;
 
 #[derive(Debug)]
@@ -23,9 +23,9 @@ pub(super) struct Ring {
 pub(super) enum Taken {
     /// Whole revisions in order; `more` if the ring holds further ones.
     Some { revisions: Vec<RevisionEvents>, more: bool },
-    /// Nothing that new was published yet.
+    /// The requested revision has not been published yet.
     None,
-    /// The ring has moved past it.
+    /// The requested revision is no longer in the ring.
     Gone,
 }
 
@@ -41,7 +41,7 @@ impl Ring {
     pub(super) fn push(&mut self, events: RevisionEvents) {
         assert!(events.revision > self.revision, "revision {} published after {}", events.revision, self.revision);
         if events.revision != self.revision + 1 {
-            // What lies between was not published here: history has it.
+            // The skipped revisions were not published here. Watchers get them from history.
             self.reset(events.revision - 1);
         }
         self.revision = events.revision;
@@ -56,7 +56,7 @@ impl Ring {
         }
     }
 
-    /// Forgets everything: the store now stands at `revision` and what led there was not published.
+    /// Clears the ring, because the store jumped to `revision` without publishing the revisions before it.
     pub(super) fn reset(&mut self, revision: Revision) {
         self.entries.clear();
         self.bytes = 0;
@@ -64,7 +64,7 @@ impl Ring {
         self.revision = revision;
     }
 
-    /// Revisions from `from` on: at least one, then as many as fit both bounds.
+    /// Returns revisions from `from` on: at least one, then as many as fit both limits.
     pub(super) fn take(&self, from: Revision, events_max: usize, bytes_max: usize) -> Taken {
         if from > self.revision {
             return Taken::None;
@@ -87,7 +87,7 @@ impl Ring {
     }
 }
 
-/// What these events hold in memory, roughly.
+/// Estimates the memory that these events take.
 #[must_use]
 pub fn events_bytes(events: &[Event]) -> usize {
     events.iter().map(|event| EVENT_OVERHEAD_BYTES + event.kv.key.len() + event.kv.value.len()).sum()

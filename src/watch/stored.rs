@@ -1,11 +1,11 @@
-//! The history of a store, as hubs read it. It must not know who watches.
+//! Adapts a store to the `History` trait that hubs read. It must not know the watchers.
 
 use super::History;
 use crate::machine::Reader;
 use crate::model::{EventPage, Failure, Fault, KeyRange, Rejection, Revision};
 use std::sync::OnceLock;
 
-/// A store's history, whatever becomes of its state.
+/// A store's history. It stays valid when the store's state is replaced.
 #[derive(Debug)]
 pub(super) struct Stored(pub(super) Reader);
 
@@ -21,20 +21,20 @@ impl History for Stored {
     fn events(&self, ranges: &[KeyRange], from: Revision, max_records: usize) -> Result<EventPage, Fault> {
         match self.0.view().events_of(ranges, from, max_records) {
             Ok(page) => Ok(page),
-            // A revision compacted meanwhile is what `compacted_revision` then tells.
+            // The caller detects a concurrent compaction through `compacted_revision`.
             Err(Failure::Rejected(Rejection::Compacted { .. })) => Ok(EventPage::default()),
             Err(failure) => Err(Fault::Invariant(format!("reading history: {failure}"))),
         }
     }
 }
 
-/// Of a store that is opened only after its hub was made.
+/// The history of a store that is opened after its hub is created.
 #[derive(Debug, Default)]
 pub struct LateHistory(OnceLock<Stored>);
 
 impl LateHistory {
     pub fn set(&self, reader: Reader) {
-        // Set once, by the start of the one member this belongs to.
+        // This is called once, when the member starts.
         drop(self.0.set(Stored(reader)));
     }
 }

@@ -14,10 +14,10 @@ impl Kinds {
     pub const ALL: Self = Self { puts: true, deletes: true };
 }
 
-/// What of a revision is for a watcher.
+/// A watcher's event filter.
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
-    /// Shared with reads of history under way.
+    /// The watched ranges, shared with history reads in progress.
     pub(super) targets: Arc<[KeyRange]>,
     pub(super) kinds: Kinds,
 }

@@ -1,7 +1,7 @@
-//! One stream's reader: its position, and where it reads on from there.
+//! The reader of one watch stream: its position, and where it reads the next events from.
 //!
-//! Invariant: everything below `next` that matches has been handed out or is in `ready`. While
-//! `behind` is false, nothing between `next` and the slot's hint matches, so the reader skips there.
+//! Invariant: every matching event below `next` has been delivered or is in `ready`. While `behind` is false, nothing
+//! between `next` and the slot's hint matches, so the reader skips ahead to the hint.
 
 use super::group::{Group, Tag};
 use super::live::{Reader, Registration, Shared};
@@ -14,28 +14,28 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Events asked of history at first, and at most; in between it adapts to their size.
+/// The initial and maximum number of events per history read. The actual number adapts to the events' size.
 const READ_RECORDS_FIRST: usize = 64;
 const READ_RECORDS_MAX: usize = 1024;
 
 #[derive(Debug, Clone)]
 pub struct WatchSpec {
-    /// What to follow: 1 to `limits::WATCH_TARGETS_MAX` ranges, which may overlap.
+    /// The key ranges to watch: 1 to `limits::WATCH_TARGETS_MAX`, which may overlap.
     pub targets: Vec<KeyRange>,
-    /// Events after this revision; `None` is from now on.
+    /// The revision after which events are delivered. `None` starts after the current revision.
     pub after: Option<Revision>,
     pub kinds: Kinds,
 }
 
 #[derive(Debug, Clone)]
 pub enum WatchItem {
-    /// All wanted events of one revision; never empty.
+    /// All matching events of one revision. Never empty.
     Events(RevisionEvents),
-    /// Everything wanted up to this revision has been handed out.
+    /// Every matching event up to this revision has been delivered.
     Progress(Revision),
-    /// The hub was told to nudge all watchers.
+    /// `Hub::nudge` was called.
     Nudged,
-    /// What comes next is compacted away: the watch ends. `requested` is the first revision missing.
+    /// The next events have been compacted, so the watch ends. `requested` is the first missing revision.
     Compacted { requested: Revision, compacted: Revision, current: Revision },
     /// The watch has ended.
     Closed(Closed),
@@ -45,7 +45,7 @@ pub enum WatchItem {
 pub enum Closed {
     /// The member is shutting down.
     Stopping,
-    /// `Compacted` was said before.
+    /// The watch has already returned `WatchItem::Compacted`.
     Compacted,
     /// History could not be read.
     Fault(Fault),
@@ -55,16 +55,16 @@ pub enum Closed {
 pub struct Watcher {
     registration: Registration,
     wanted: Wanted,
-    /// The group that reads for it whenever it has caught up.
+    /// The group that reads on this watcher's behalf whenever it has caught up.
     group: Option<Group>,
-    /// What the reader of its group knows it by.
+    /// Identifies this watcher to the group's reader.
     tag: Option<Tag>,
     start: Revision,
     next: Revision,
     behind: bool,
     ready: VecDeque<RevisionEvents>,
     progress_wanted: bool,
-    /// A history read under way: kept here so that a dropped `next` does not lose it.
+    /// The history read in progress. It is stored here so that cancelling `next` does not lose it.
     reading: Option<Reading>,
     read_records: usize,
     in_history: bool,
@@ -76,12 +76,12 @@ type Reading = Pin<Box<dyn Future<Output = Result<HistoryRead, Fault>> + Send>>;
 #[derive(Debug)]
 struct HistoryRead {
     page: EventPage,
-    /// As it stood after the read: had it passed the read's start, the read may have holes.
+    /// The compacted revision after the read. If it is past the read's start, the page may have gaps.
     compacted: Revision,
 }
 
 enum Step {
-    /// Something was read; look again.
+    /// Something was read, so step again.
     Moved,
     Idle,
     Read,
@@ -120,12 +120,12 @@ impl Watcher {
         self.start
     }
 
-    /// Everything wanted up to this revision has been handed out: a new watch may resume after it.
-    /// `None` while the watch waits for a start in the future.
+    /// Returns the revision up to which all matching events have been delivered, so a new watch may resume after it.
+    /// `None` while the watch waits for a future start revision.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
         let shared = &self.registration.shared;
-        // In this order: with nothing hinted after `matched` was read, nothing up to it is outstanding.
+        // Read `matched` first: if there is no hint afterwards, nothing up to `matched` is outstanding.
         let matched = shared.matched();
         let position = match (self.ready.front(), self.registration.slot.peek()) {
             _ if self.registration.is_grouped() => self.group_position().max(self.next) - 1,
@@ -137,7 +137,7 @@ impl Watcher {
         (position <= shared.published().max(shared.history.revision())).then_some(position)
     }
 
-    /// Notes who reads it; the first word counts.
+    /// Records which client reads this watch. Only the first call has an effect.
     pub fn is_read_by(&self, reader: Reader) {
         self.registration.slot.reader.get_or_init(|| reader);
     }
@@ -147,7 +147,7 @@ impl Watcher {
         self.registration.slot.reader.get().cloned().unwrap_or_default()
     }
 
-    /// From now on the group reads for it whenever it has nothing left to hand out. For good: it cannot leave.
+    /// Lets `group` read on this watcher's behalf whenever the watcher has caught up. This cannot be undone.
     pub fn join(&mut self, group: &Group, tag: Tag) {
         self.group = Some(group.clone());
         self.tag = Some(tag);
@@ -157,7 +157,7 @@ impl Watcher {
         self.group.as_ref().map_or(0, Group::position)
     }
 
-    /// Has its group, if it has one, read for it from now on.
+    /// Hands reading over to the watcher's group, if it has one.
     pub(super) fn rest(&mut self) {
         let Some((group, tag)) = self.group.as_ref().zip(self.tag) else { return };
         if !self.registration.is_grouped()
@@ -167,14 +167,14 @@ impl Watcher {
         }
     }
 
-    /// Makes this or the next `next` answer with `Progress` once no event is at hand. A watch that
-    /// waits for a start in the future stays silent.
+    /// Makes `next` return `Progress` once no event is ready. A watch that waits for a future start revision stays
+    /// silent.
     pub fn request_progress(&mut self) {
         self.progress_wanted = true;
     }
 
-    /// The next item. May be dropped and called again: nothing is lost. After `Compacted` or `Closed`
-    /// it is `Closed` for ever.
+    /// Waits for the next item. Cancel-safe: dropping the future loses nothing. After `Compacted` or `Closed` it always
+    /// returns `Closed`.
     pub async fn next(&mut self) -> WatchItem {
         loop {
             if self.is_over() {
@@ -194,7 +194,7 @@ impl Watcher {
             let idle = match step {
                 Step::Idle => true,
                 Step::Moved => {
-                    // Who hands out something comes to a pause when it is written.
+                    // A watcher that has events to deliver yields when they are written out.
                     if self.ready.is_empty() {
                         tokio::task::yield_now().await;
                     }
@@ -205,7 +205,7 @@ impl Watcher {
                     let read = tokio::select! {
                         biased;
                         read = self.read() => read,
-                        // A nudge is heard before; a hint waits in the slot until the read is done.
+                        // A nudge interrupts the wait. A hint stays in the slot until the read is done.
                         () = slot.wake.heard() => None,
                     };
                     if let Some(item) = read {
@@ -214,13 +214,13 @@ impl Watcher {
                     false
                 }
             };
-            // After the step, so that asking for progress again and again cannot hold up the reading.
+            // Check this after the step, so that repeated progress requests cannot starve reading.
             if self.progress_wanted && self.ready.is_empty() {
                 if let Some(revision) = self.progress() {
                     self.progress_wanted = false;
                     return WatchItem::Progress(revision);
                 }
-                // Its start is still to come, perhaps without an event for it.
+                // The start revision is in the future, and may come without a matching event.
                 self.registration.wake_at(self.next - 1);
             }
             if idle {
@@ -230,13 +230,13 @@ impl Watcher {
         }
     }
 
-    /// The member is shutting down.
+    /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.registration.shared.is_over()
     }
 
-    /// More of what the last `next` began to give, if it is at hand; never waits.
+    /// Returns the next revision that has already been read, if any. Never waits.
     pub fn next_ready(&mut self) -> Option<RevisionEvents> {
         let events = self.ready.pop_front()?;
         let count = u64::try_from(events.events.len()).unwrap_or(u64::MAX);
@@ -245,7 +245,7 @@ impl Watcher {
         Some(events)
     }
 
-    /// Where this reader stands, for whoever measures lag.
+    /// Publishes this reader's position for lag measurements.
     fn note_position(&self) {
         let first = self.ready.front().map(|events| events.revision);
         let behind = first.unwrap_or(if self.behind { self.next } else { 0 });
@@ -288,7 +288,7 @@ impl Watcher {
         }
     }
 
-    /// Waits for the history read under way.
+    /// Waits for the history read in progress.
     async fn read(&mut self) -> Option<WatchItem> {
         let reading = self.reading.as_mut()?;
         let stopping = self.registration.shared.tasks.stopping();
@@ -313,7 +313,7 @@ impl Watcher {
         None
     }
 
-    /// Keeps what fits a stream's bound, at least one revision: the rest is read again when it is due.
+    /// Keeps as many revisions as fit the stream's byte limit, and at least one. The rest is read again later.
     fn accept_history(&mut self, page: EventPage) {
         let EventPage { mut revisions, upto } = page;
         let bytes_max = self.registration.shared.options.queue_bytes;
@@ -325,7 +325,7 @@ impl Watcher {
             }
             (kept, events, bytes) = (kept + 1, events + revision.events.len(), bytes + more);
         }
-        // As many as fill the bound if they are like these: what is beyond it would be read twice.
+        // Size the next read to fill the limit with events like these. Any excess would be read twice.
         if let Some(fitting) = (events * bytes_max).checked_div(bytes) {
             self.read_records = fitting.clamp(1, READ_RECORDS_MAX);
         }
@@ -333,7 +333,7 @@ impl Watcher {
         revisions.truncate(kept);
         self.accept(revisions);
         if told {
-            // Nothing wanted lies between the last event and there, which may be far where others write.
+            // Nothing matches between the last event and `upto`, which may be far ahead if other keys are busy.
             self.next = self.next.max(upto + 1);
         }
     }
@@ -357,7 +357,7 @@ fn start_reading(shared: &Arc<Shared>, targets: Arc<[KeyRange]>, from: Revision,
         };
         let history = Arc::clone(&shared.history);
         let read = move || {
-            // Held by the read itself: a dropped watcher must not let another read start beside it.
+            // The read itself holds the permit, so dropping the watcher does not let an extra read start.
             let _permit = permit;
             let page = history.events(&targets, from, max_records)?;
             Ok(HistoryRead { page, compacted: history.compacted_revision() })
@@ -377,7 +377,7 @@ impl std::fmt::Debug for Watcher {
     }
 }
 
-/// Waits for one key to change: no position, no events, only the word that there was one.
+/// Waits for one key to change. It has no position and delivers no events, only a notification.
 #[derive(Debug)]
 pub struct KeyWait {
     registration: Registration,
@@ -388,8 +388,8 @@ impl KeyWait {
         Self { registration }
     }
 
-    /// Returns true once the key may have changed since the registration or the last call (look again:
-    /// it may be what the caller has seen already), and false when the member is shutting down.
+    /// Returns true once the key may have changed since registration or the last call, and false when the member is
+    /// shutting down. The caller must read the key again, and may have seen the change already.
     pub async fn changed(&mut self) -> bool {
         loop {
             if self.registration.shared.is_over() {

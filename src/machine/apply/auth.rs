@@ -1,4 +1,5 @@
-//! Changes of users, roles and tokens: what they mean is the tables' affair, when they count is decided here.
+//! Applies changes to users, roles and tokens. The auth tables implement the changes; this module decides when they are
+//! allowed.
 
 use crate::machine::state::leases::owner_hash;
 use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
@@ -29,7 +30,7 @@ impl Machine {
         let before = root.auth.clone();
         root.auth.change(command, numbers, &mut root.sum).map_err(Rejection::from)?;
         for change in command.list_changes() {
-            // Adding a user counts too: a namesake may have been removed before this feature level.
+            // Adding a user counts too: a user of the same name may have been deleted before this feature level.
             if let AuthCommand::UserAdd { name, .. } | AuthCommand::UserDelete { name } = change
                 && numbers.feature_level >= FEATURE_LEVEL_0_3
                 && before.user(name).is_some() != self.root.auth.user(name).is_some()

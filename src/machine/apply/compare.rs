@@ -1,4 +1,4 @@
-//! Compares, and the branches they choose, for a whole tree of transactions before any write.
+//! Evaluates the compares of a transaction and its nested transactions, and picks their branches, before any write.
 
 use crate::machine::read::authority::{Authorized, Opened};
 use crate::machine::read::{Source, live_in};
@@ -7,17 +7,17 @@ use crate::machine::stop::Stop;
 use crate::model::{Compare, CompareOp, CompareTarget, OpReply, Txn, TxnReply};
 use std::cmp::Ordering;
 
-/// Which branch a transaction takes, and what its nested transactions do in it.
+/// The branch that a transaction takes, and the plans of the transactions nested in that branch.
 pub(super) struct Plan {
-    /// Positions of the compares that do not hold; with none, the success branch runs.
+    /// The positions of the compares that failed. If there are none, the success branch runs.
     pub(super) failed_if: Vec<u32>,
     /// One per nested transaction of the branch, in order.
     pub(super) nested: Vec<Plan>,
 }
 
 impl Plan {
-    /// Carries a transaction out; `operate` does what is no transaction itself. It is told the position, in the
-    /// outermost transaction, of the operation that it is part of, and `top` is that of this one.
+    /// Runs a transaction, calling `operate` for each operation that is not itself a transaction. `operate` also gets
+    /// the position of the enclosing top-level operation. `top` is that position for a nested `txn`.
     pub(super) fn run<'a>(
         &self,
         txn: Authorized<&'a Txn>,
@@ -37,7 +37,7 @@ impl Plan {
                 opened => operate(opened, operation)?,
             });
         }
-        // The revision is known when the whole tree has run.
+        // The revision is filled in once the whole tree has run.
         Ok(TxnReply { succeeded, failed_if: self.failed_if.clone(), revision: 0, results })
     }
 }
@@ -57,7 +57,7 @@ impl Source<'_> {
         Ok(Plan { failed_if, nested })
     }
 
-    /// Holds for every key of the range; a range without keys is compared as one missing key.
+    /// Checks that a compare holds for every key in its range. A range without keys is compared as one missing key.
     fn holds(&self, compare: Authorized<&Compare>) -> Result<bool, Stop> {
         let compare = compare.get();
         if let CompareTarget::Holder(fence) = &compare.target {

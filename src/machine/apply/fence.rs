@@ -1,7 +1,6 @@
-//! Fences: whether a claim holds, decided at the moment of the write that it guards.
+//! Fences: checks that a claim is held at the moment of the write that it guards.
 //!
-//! Invariant: a claim holds only while it exists, nobody of an earlier token is before it, and the
-//! lease that it is attached to lives.
+//! Invariant: a claim is held only while it exists, no claim with an earlier token blocks it, and its lease is alive.
 
 use crate::machine::read::{Live, Source, live_in};
 use crate::machine::state::index::Direction;
@@ -11,8 +10,10 @@ use crate::model::failure::Holder;
 use crate::model::{ClaimKind, ClaimName, Fence, KeyValue, Rejection};
 
 impl Source<'_> {
+    /// Checks that every fence holds.
+    ///
     /// # Errors
-    /// `Fenced`, with who holds instead, for the first fence that does not hold.
+    /// `Fenced`, with the actual holder, for the first fence that does not hold.
     pub(super) fn check(&self, fences: &[Fence]) -> Result<(), Stop> {
         for fence in fences {
             let holding = self.holding(&fence.of)?;
@@ -37,7 +38,7 @@ impl Source<'_> {
         claim.create_revision == fence.token && self.root.leases.contains(claim.lease)
     }
 
-    /// The claims that hold, in the order of their tokens.
+    /// Returns the current holders' claims, ordered by token.
     fn holding(&self, of: &ClaimName) -> Result<Vec<KeyValue>, Stop> {
         let claims = live_in(self.root, &of.claims(), Direction::Forward, self.root.numbers.revision, 0);
         let key_value = |live: Live<'_>| self.key_value(live.key, live.place, of.kind != ClaimKind::Semaphore);
@@ -51,7 +52,7 @@ impl Source<'_> {
         Ok(sorted)
     }
 
-    /// A semaphore's limit: the decimal text under its own key; without it nobody holds.
+    /// Returns a semaphore's limit, which is stored as decimal text under its base key. Without one, the limit is 0.
     fn limit(&self, of: &ClaimName) -> Result<u64, Stop> {
         let key = self.root.index.get(&of.base()).filter(|key| key.head.is_live());
         let Some(key) = key else { return Ok(0) };

@@ -1,8 +1,8 @@
-//! What cannot work out of a transaction, told before anything of it runs: first of the puts that it comes to,
-//! in their order and however deep they are nested, then of the reads. etcd does so, and its clients see which
-//! of several errors comes first.
+//! Rejects a transaction that is certain to fail before any part of it runs. Checks the puts of the chosen branches
+//! first, in order and at any depth, then the reads. etcd uses this order, and its clients can see which of several
+//! errors comes first.
 //!
-//! Invariant: it refuses nothing that would have run.
+//! Invariant: it never rejects a transaction that would have succeeded.
 
 use super::compare::Plan;
 use super::work::Work;
@@ -46,7 +46,7 @@ impl Work<'_> {
     }
 }
 
-/// The lease that an operation grants by itself, should it come to that.
+/// Returns the lease that an operation may grant implicitly.
 fn may_grant(op: &Op) -> Option<LeaseId> {
     match op {
         Op::Put(PutOp { lease: LeaseChoice::Implicit { id, .. }, .. })
@@ -58,7 +58,7 @@ fn may_grant(op: &Op) -> Option<LeaseId> {
     }
 }
 
-/// The operations that run, in their order.
+/// Calls `visit` for each operation that will run, in order.
 fn along<'a>(
     txn: Authorized<&'a Txn>,
     plan: &Plan,

@@ -1,9 +1,8 @@
-//! Leases in the replicated state: granted, started again, checkpointed, ended.
+//! Leases in the replicated state: grant, restart, checkpoint, revoke and expire.
 //!
-//! Invariants: every change of a lease goes through `start_lease`, `end_lease` or `checkpoint`, which
-//! keep the table, its hash, its size and the batch's list of changes together; each start has a
-//! generation of its own, so what was decided about a former start never hits a later one; no time is
-//! counted here.
+//! Invariants: every change to a lease goes through `start_lease`, `end_lease` or `checkpoint`, which keep the table,
+//! its hash, its size and the batch's list of changes consistent. Each start gets a new generation, so a decision about
+//! an earlier start never affects a later one. No timers run here.
 
 use super::LeaseChange;
 use super::work::Work;
@@ -20,7 +19,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Work<'_> {
-    /// Within a transaction: the quota is looked at when it ends.
+    /// Grants a lease inside a transaction. The quota is checked when the transaction ends.
     pub(super) fn session(&mut self, id: LeaseId, ttl_ms: u64, label: &LeaseLabel) -> Result<OpReply, Stop> {
         if self.machine.root.leases.contains(id) {
             return Err(Rejection::LeaseExists(id).into());
@@ -51,7 +50,7 @@ impl Machine {
         self.within_quota(self.root.used_bytes() + LEASE_BYTES + label_bytes)
     }
 
-    /// Whether so many bytes may be used, of which the present ones are a part.
+    /// Checks that a total usage of `used_bytes` fits the quota.
     pub(super) fn within_quota(&mut self, used_bytes: u64) -> Result<(), Rejection> {
         let quota_bytes = self.root.numbers.quota_bytes;
         if used_bytes <= quota_bytes {
@@ -61,7 +60,8 @@ impl Machine {
         Err(Rejection::QuotaExceeded { quota_bytes })
     }
 
-    /// Puts a lease into the table, for who asks, or in place of the one with its id, which stays whose it is.
+    /// Starts or restarts a lease with a new generation. A new lease belongs to the proposal's author; an existing one
+    /// keeps its owner.
     pub(super) fn start_lease(&mut self, id: LeaseId, ttl_ms: u64, label: Option<Arc<LeaseLabel>>, implicit: bool) {
         self.root.lease_starts += 1;
         let generation = self.root.lease_starts;
@@ -135,7 +135,7 @@ impl Machine {
         }
     }
 
-    /// Only the leader of the entry's own term counted these leases' time.
+    /// Rejects a proposal from another term. Only the leader of the entry's own term tracked these leases' time.
     fn ensure_term(&self, proposed: u64) -> Result<(), Rejection> {
         let current = self.term;
         if proposed == current || mutant::is_active(Mutant::FormerLeaderExpires) {
@@ -149,7 +149,7 @@ impl Machine {
         self.root.leases.get(start.id).is_some_and(|lease| lease.generation == start.generation)
     }
 
-    /// Each lease's keys go at a revision of their own.
+    /// Expires the leases that were not restarted meanwhile. Each lease's keys are deleted at a separate revision.
     pub(super) fn expire(
         &mut self,
         term: u64,
@@ -205,7 +205,7 @@ impl Machine {
         Ok(Reply::Ttl { lease: 0, ttl_ms: 0, revision: self.root.numbers.revision })
     }
 
-    /// 0 if it has none.
+    /// Returns the lease of an existing key, or 0 if it has none.
     fn lease_of(&self, key: &Bytes) -> Result<LeaseId, Rejection> {
         let live = self.root.index.get(key).filter(|key| key.head.is_live());
         live.map(|key| key.head.lease).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })

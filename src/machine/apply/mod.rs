@@ -1,7 +1,8 @@
-//! Applying one proposal: authorise, replay or refuse by idempotency key, execute, record.
+//! Applies one proposal: authorises it, replays or refuses it by its idempotency key, executes it, and records the
+//! outcome.
 //!
-//! Invariants: a rejected command changes nothing but the idempotency table; what a command decides
-//! depends on the state before it and on log time only.
+//! Invariants: a rejected command changes nothing but the idempotency table. A command's result depends only on the
+//! state before it and on log time.
 
 mod auth;
 mod compare;
@@ -35,14 +36,14 @@ use serde::{Deserialize, Serialize};
 use validate::of_one_namespace;
 use work::Work;
 
-/// What became of a batch.
+/// The result of applying a batch.
 #[derive(Debug)]
 pub struct Applied {
-    /// One per proposal, in order.
+    /// One outcome per proposal, in order.
     pub outcomes: Vec<Outcome>,
-    /// Of the revisions that the batch made, rising.
+    /// The events of the revisions that the batch created, in ascending order.
     pub events: Vec<RevisionEvents>,
-    /// What became of leases, in order.
+    /// The batch's lease changes, in order.
     pub leases: Vec<LeaseChange>,
     /// The store's revision after the batch.
     pub revision: Revision,
@@ -51,7 +52,7 @@ pub struct Applied {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
     pub result: Result<Reply, Rejection>,
-    /// The outcome of an earlier request with the same idempotency key.
+    /// Whether this is the stored outcome of an earlier request with the same idempotency key.
     pub replayed: bool,
 }
 
@@ -59,7 +60,7 @@ impl Machine {
     /// Applies one log entry. After a fault the machine is not usable.
     ///
     /// # Errors
-    /// Only faults; what is wrong with a single proposal is its outcome.
+    /// Only faults. A rejected proposal is reported in its outcome.
     pub fn apply(&mut self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
         self.begin(at, batch);
         let mut events = Vec::new();
@@ -71,7 +72,7 @@ impl Machine {
         Ok(Applied { outcomes, events, leases, revision: self.root.numbers.revision })
     }
 
-    /// Before the first proposal of a log entry.
+    /// Starts a log entry by advancing log time and the term. Call it before the first proposal.
     pub(super) fn begin(&mut self, at: LogPosition, batch: &Batch) {
         let root = &mut self.root;
         let passed_ms = batch.proposed_at_ms.saturating_sub(root.numbers.now_ms);
@@ -80,7 +81,7 @@ impl Machine {
         self.term = at.term;
     }
 
-    /// After its last: what it wrote is stored, and can be read. Gives what became of leases.
+    /// Finishes a log entry: stores its writes and publishes them to readers. Returns its lease changes.
     pub(super) fn end(&mut self, at: LogPosition) -> Result<Vec<LeaseChange>, Fault> {
         self.values.store.append(std::mem::take(&mut self.pending))?;
         self.hand.sweep(&self.values, &self.root.index);
@@ -195,7 +196,7 @@ impl Machine {
         }
     }
 
-    /// Reads below fail at once; what they would have read is removed step by step later.
+    /// Compacts to `revision`. Reads below it fail immediately, and the data is trimmed later in steps.
     fn compact(&mut self, revision: Revision) -> Result<Reply, Stop> {
         let numbers = &mut self.root.numbers;
         let current = numbers.revision;
@@ -210,7 +211,7 @@ impl Machine {
         Ok(Reply::Compact { compacted_revision: revision, revision: current })
     }
 
-    /// In the table: the namespace itself is made, changed and ended by who has them all.
+    /// Updates the table of namespaces. `Machines` creates, changes and deletes the stores themselves.
     fn change_namespaces(&mut self, command: &NamespaceCommand) -> Result<Reply, Stop> {
         let Root { numbers, namespaces, sum, .. } = &mut self.root;
         if numbers.feature_level < OWNERS_FEATURE_LEVEL {
@@ -241,7 +242,8 @@ impl Machine {
         Reply::Limits
     }
 
-    /// The level never falls. One above this release means that this member can't follow the log.
+    /// Raises the feature level, which never falls. A level that this release does not know is a fault, because this
+    /// member cannot follow the log.
     fn raise_feature_level(&mut self, level: u32) -> Result<Reply, Stop> {
         if level > FEATURE_LEVEL_MAX {
             return Err(Fault::Invariant(format!(

@@ -1,4 +1,4 @@
-//! The operations of a transaction, one after the other.
+//! Executes the individual write operations of a transaction.
 
 use super::patch::{self, PatchError};
 use super::work::Work;
@@ -34,7 +34,7 @@ impl Work<'_> {
         }
     }
 
-    /// What is known of a key, be it deleted.
+    /// Returns a key's index entry, even if the key is deleted.
     pub(super) fn indexed(&self, key: &[u8]) -> Option<Arc<KeyRecord>> {
         self.machine.root.index.get(key).cloned()
     }
@@ -54,7 +54,8 @@ impl Work<'_> {
             let problem = format!("the revision can be raised to {REVISION_JUMP_MAX} at most");
             return Err(Rejection::Invalid { field: "value".to_owned(), problem });
         }
-        // Without history to keep, the skipped revisions count as compacted. Clients that hold one then list again.
+        // If there is no history to keep, the skipped revisions count as compacted. Clients that hold one then list
+        // again.
         if self.machine.root.timeline.is_empty() {
             numbers.compacted = wanted;
         }
@@ -91,7 +92,7 @@ impl Work<'_> {
         })
     }
 
-    /// What is above the limit already may be made smaller.
+    /// Checks a value against the size limit. A value that is already over the limit is accepted if it does not grow.
     pub(super) fn within_value_limit(&self, bytes: usize, before: usize) -> Result<(), Rejection> {
         let number = |count| u64::try_from(count).unwrap_or(u64::MAX);
         match self.machine.root.value_bytes_max {
@@ -173,7 +174,7 @@ fn live(indexed: Option<&Arc<KeyRecord>>) -> Option<&KeyRecord> {
     indexed.map(|key| &**key).filter(|key| key.head.is_live())
 }
 
-/// A counter's text: an optional minus and digits, within int64.
+/// Parses a counter: an optional minus sign and digits, within int64.
 fn counter(value: &[u8]) -> Option<i64> {
     if value.starts_with(b"+") {
         return None;
@@ -195,7 +196,7 @@ enum AddError {
 }
 
 impl Bounds {
-    /// The sum, and whether it was clamped. With clamping a bound also catches what would overflow.
+    /// Returns the sum and whether it was clamped. With clamping, a bound also catches a sum that would overflow.
     fn apply(&self, previous: i64, by: i64) -> Result<(i64, bool), AddError> {
         let sum = i128::from(previous) + i128::from(by);
         let above_min = self.min.map_or(sum, |min| sum.max(min.into()));

@@ -1,9 +1,8 @@
-//! RFC 7396 merge patch on the text of JSON.
+//! RFC 7396 merge patch, applied to JSON text.
 //!
-//! Invariants: whatever the patch does not touch keeps its text, numbers above all: nothing is
-//! parsed into a float. The result is compact (no white space outside strings), members of every
-//! object that the patch reaches into are in byte order of their names, and the same texts give the
-//! same bytes everywhere.
+//! Invariants: anything the patch does not touch keeps its text. In particular, numbers are never parsed into floats.
+//! The result is compact (no white space outside strings), the members of every patched object are sorted by name in
+//! byte order, and the same input gives the same bytes everywhere.
 
 use crate::model::limits;
 use serde_json::value::RawValue;

@@ -1,9 +1,10 @@
-//! Rate limits: GCRA in integers, on log time. What is stored is when the limit will be full again, in
-//! nanoseconds, and from feature level 4 on also the time and the rate of the last take. What is not stored is full.
+//! Rate limits: GCRA with integer arithmetic, on log time. The stored value is the time at which the bucket will be
+//! full again, in nanoseconds. From feature level 4 on it also has the time and rate of the last take. A bucket without
+//! a stored value is full.
 //!
-//! Invariants: within any span of time no more is allowed than the burst and one permit per interval;
-//! a refusal and a look write nothing; the decision depends on log time only, never on when a stored
-//! timestamp's lease is ended; a client that waits as long as a refusal says gets its permit, unless another takes it.
+//! Invariants: any span of time allows at most the burst plus one permit per interval. A refusal or a zero-cost check
+//! writes nothing. The decision depends only on log time, never on when the stored value's lease expires. A client that
+//! waits as long as a refusal says gets its permit, unless another client takes it.
 
 use super::work::Work;
 use super::write::Write;
@@ -16,7 +17,7 @@ const NS_PER_MS: u64 = 1_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Verdict {
-    /// When the limit is full again after this take: to be stored if it was allowed.
+    /// When the bucket is full again after this take. It is stored if the take was allowed.
     full_at_ns: u64,
     allowed: bool,
     remaining: u64,
@@ -24,10 +25,10 @@ struct Verdict {
     reset_ns: u64,
 }
 
-/// `full_at_ns` is what is stored; nothing stored is any time in the past.
+/// Decides whether `cost` permits can be taken. `full_at_ns` is the stored time, or any past time if none is stored.
 fn take(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> Verdict {
     let refill_ns = rate.refill_ns().unwrap_or(u64::MAX);
-    // A stricter policy must not inherit a debt that it could never have run up.
+    // A stricter policy must not inherit more debt than it could have allowed itself.
     let debt_ns = full_at_ns.saturating_sub(now_ns).min(refill_ns);
     let free_ns = refill_ns - debt_ns;
     let cost_ns = rate.interval_ns.saturating_mul(cost.max(1));
@@ -42,15 +43,15 @@ fn take(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> Verdict {
     }
 }
 
-/// The stored value from feature level 4 on.
+/// Encodes the stored value in the format of feature level 4 and later.
 fn encode_state(full_at_ns: u64, now_ns: u64, rate: Rate) -> String {
     format!("{full_at_ns} {now_ns} {}", rate.interval_ns)
 }
 
-/// When the limit is full again under `rate`, which may differ from the rate that `stored` was written with.
+/// Returns when the bucket is full again under `rate`, which may differ from the rate that `stored` was written with.
 ///
-/// The permits that were missing after the last take come back at the new rate, but never later than at the old one:
-/// the stored value expires then.
+/// The permits that were missing after the last take refill at the new rate, but never later than at the old one,
+/// because the stored value expires then.
 fn full_at_under(rate: Rate, stored: &str, now_ns: u64) -> u64 {
     let refill_ns = rate.refill_ns().unwrap_or(u64::MAX);
     let numbers: Option<Vec<u64>> = stored.splitn(3, ' ').map(|number| number.parse().ok()).collect();
@@ -73,7 +74,7 @@ impl Work<'_> {
         let indexed = self.indexed(key);
         let live = indexed.as_deref().filter(|key| key.head.is_live());
         let stored = live.map(|key| self.source().value(key)).transpose()?.unwrap_or_default();
-        // Whatever else somebody wrote there is taken for full.
+        // Any other value under this key counts as a full bucket.
         let stored = std::str::from_utf8(&stored).unwrap_or_default();
         let now_ns = self.machine.root.numbers.now_ms.saturating_mul(NS_PER_MS);
         let stores_rate = self.machine.root.numbers.feature_level >= FEATURE_LEVEL_0_3;
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A bucket that drips: `level_ns` is what is in it, in nanoseconds of refill.
+    /// A reference token bucket. `level_ns` is its content, in nanoseconds of refill.
     struct Bucket {
         level_ns: u128,
         at_ns: u128,
@@ -150,12 +151,12 @@ mod tests {
                     stored = verdict.full_at_ns;
                     prop_assert_eq!(verdict.retry_after_ns, 0);
                 } else {
-                    // What it promises is exact: not one nanosecond earlier, but then.
+                    // The retry time is exact: the take succeeds then, and not one nanosecond earlier.
                     let then = now_ns + verdict.retry_after_ns;
                     prop_assert!(take(stored, then, rate, cost).allowed);
                     prop_assert!(!take(stored, then - 1, rate, cost).allowed);
                 }
-                // Nothing stored is the same as what has been refilled.
+                // A refilled bucket behaves like one without a stored value.
                 let later = now_ns + verdict.reset_ns;
                 prop_assert_eq!(take(stored, later, rate, cost), take(0, later, rate, cost));
             }

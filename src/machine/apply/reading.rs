@@ -1,7 +1,7 @@
-//! Transactions that write nothing, as things are: they need no place in the log.
+//! Serves transactions that would write nothing in the current state. They need not go through the log.
 //!
-//! Invariant: what a view answers is what applying the transaction to its state would answer. It must not know how new
-//! the view is.
+//! Invariant: a view gives the same reply as applying the transaction to its state would. This module must not know how
+//! fresh the view is.
 
 use super::compare::Plan;
 use super::work::set_revision;
@@ -11,7 +11,7 @@ use crate::machine::stop::Stop;
 use crate::model::{Caller, Failure, Op, OpReply, Txn, TxnReply};
 
 impl View {
-    /// Whether a transaction that may be carried out would only read.
+    /// Checks whether a transaction is authorised and would only read.
     #[must_use]
     pub fn only_reads(&self, caller: &Caller, txn: &Txn) -> bool {
         let always_writes =
@@ -23,7 +23,7 @@ impl View {
         self.source().plan(txn).is_ok_and(|plan| !plan.writes(txn))
     }
 
-    /// What a transaction answers that only reads; `None` if it would write, or may not be carried out.
+    /// Runs a read-only transaction. Returns `None` if it would write or is not authorised.
     ///
     /// # Errors
     /// As `range`.

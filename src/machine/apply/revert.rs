@@ -1,4 +1,4 @@
-//! Making keys what they were, at one revision, from values that came with the command.
+//! Reverts keys to earlier values in a single revision. The command carries the values.
 
 use super::work::Work;
 use super::write::Write;
@@ -31,7 +31,7 @@ struct Counts {
 
 impl Work<'_> {
     fn revert(&mut self, revert: &Revert) -> Result<Counts, Stop> {
-        // Deletes since then could be forgotten otherwise.
+        // If `seen` were compacted, deletes made since then could go unnoticed.
         self.source().readable(revert.seen)?;
         if let Some(key) = self.changed_meanwhile(revert)? {
             return Err(Rejection::ChangedMeanwhile { key: key.key.clone(), revision: key.head.main }.into());
@@ -56,7 +56,7 @@ impl Work<'_> {
         Ok(Counts { written, deleted })
     }
 
-    /// A key of the range that is not as it was when the changes were found out.
+    /// Returns a key in the range that has changed since the revert was planned, and conflicts with it.
     fn changed_meanwhile(&self, revert: &Revert) -> Result<Option<Arc<KeyRecord>>, Stop> {
         for part in revert.range.visible_parts() {
             for key in self.machine.root.index.iter(&part, Direction::Forward, revert.seen) {
@@ -69,7 +69,7 @@ impl Work<'_> {
         Ok(None)
     }
 
-    /// Whether a key that has changed since hung on no lease before or after it.
+    /// Checks whether a changed key exists without a lease now, or did so at `revert.seen`.
     fn was_or_is_plain(&self, key: &KeyRecord, revert: &Revert) -> Result<bool, Stop> {
         if key.head.is_live() && key.head.lease == 0 {
             return Ok(true);

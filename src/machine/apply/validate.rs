@@ -1,4 +1,4 @@
-//! What is wrong with a command whatever the state: decided before it is proposed, and again in apply.
+//! Validation that does not depend on the state. It runs before a command is proposed, and again in apply.
 
 use crate::model::failure::TooMany;
 use crate::model::namespace::{check_hosts, check_name};
@@ -10,10 +10,10 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The longest TTL in ms, as etcd's: 9,000,000,000 seconds.
+/// The maximum TTL in ms. It is the same as etcd's: 9,000,000,000 seconds.
 const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
 
-/// Refuses what can never be applied: empty keys, too many operations, a key written twice.
+/// Rejects commands that can never be applied: empty keys, too many operations, a key written twice.
 ///
 /// # Errors
 /// The rejection that apply would give.
@@ -23,7 +23,7 @@ pub fn validate(command: &Command) -> Result<(), Rejection> {
             limit(txn, limits::TXN_OPS_MAX, 1)?;
             for branch in [&txn.success, &txn.failure] {
                 branch.iter().try_for_each(operation)?;
-                // What is written twice is written by two operations, or by a nested transaction.
+                // Writing a key twice takes two operations or a nested transaction.
                 if !matches!(branch.as_slice(), [] | [Op::Put(_)]) {
                     Written::by(branch)?;
                 }
@@ -63,7 +63,7 @@ pub fn validate(command: &Command) -> Result<(), Rejection> {
     }
 }
 
-/// What concerns the cluster as a whole is no namespace's.
+/// Rejects cluster-wide commands, which cannot be addressed to one namespace.
 pub(super) fn of_one_namespace(command: &Command) -> Result<(), Rejection> {
     let asked = if let Command::Fenced { command, .. } = command { command } else { command };
     match asked {
@@ -161,7 +161,7 @@ fn fenced(fences: &[Fence], command: &Command) -> Result<(), Rejection> {
     if fences.len() > limits::FENCES_MAX {
         return Err(invalid("fence", format!("{} fences, the limit is {}", fences.len(), limits::FENCES_MAX)));
     }
-    // All fences stand in one place, so that recursion ends here.
+    // Fences cannot nest, so the recursion ends here.
     if matches!(command, Command::Fenced { .. } | Command::Restore { .. } | Command::In { .. } | Command::Namespace(_))
     {
         return Err(invalid("fence", "fences do not nest, and a restore has none"));
@@ -169,7 +169,7 @@ fn fenced(fences: &[Fence], command: &Command) -> Result<(), Rejection> {
     validate(command)
 }
 
-/// As in etcd, a nested transaction may use what its parents have left of the limit.
+/// Checks a transaction's size and depth. As in etcd, a nested transaction may use what its parents left of the limit.
 fn limit(txn: &Txn, left: usize, level: usize) -> Result<(), Rejection> {
     if level > limits::TXN_DEPTH_MAX {
         return Err(too_many(TooMany::Levels, level, limits::TXN_DEPTH_MAX));
@@ -285,19 +285,19 @@ fn lease(id: LeaseId, ttl_ms: u64) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// The keys put and ranges deleted by a list of operations and all that is nested in them.
+/// The keys put and the ranges deleted by a list of operations, including nested ones.
 #[derive(Default)]
 struct Written<'a> {
     puts: BTreeSet<&'a Bytes>,
-    /// Starts and ends of ranges that do not overlap.
+    /// The deleted ranges, as a map from start to end. They do not overlap.
     deleted: BTreeMap<Bytes, Option<Bytes>>,
 }
 
 impl<'a> Written<'a> {
-    /// Refuses a key that may be written twice: put twice, or put and deleted; deletes may overlap. Of a
-    /// nested transaction only one branch runs: what is in both counts against the operations beside it, and
-    /// not against the other branch. As in etcd, whose check does not notice a delete that has no end, nor one
-    /// that is nested behind the put.
+    /// Collects the writes of `ops`, and rejects a key that may be put twice, or both put and deleted. Deletes may
+    /// overlap. Only one branch of a nested transaction runs, so its branches can conflict with the surrounding
+    /// operations but not with each other. This follows etcd, except that etcd's check misses an open-ended delete and
+    /// a delete nested after the put.
     fn by(ops: &'a [Op]) -> Result<Self, Rejection> {
         let mut all = Self::default();
         for op in ops {
@@ -355,7 +355,8 @@ impl<'a> Written<'a> {
         }
     }
 
-    /// Joined with what it meets, so that a key is looked up in one step however many deletes there are.
+    /// Adds a deleted range, merging it with those it overlaps, so that checking a key takes one lookup however many
+    /// deletes there are.
     fn cover(&mut self, part: KeyRange) {
         let KeyRange { mut start, mut end } = part;
         let before = self.deleted.range::<Bytes, _>((Bound::Unbounded, Bound::Included(&start))).next_back();

@@ -1,8 +1,7 @@
-//! One transaction under way: what it has written so far, and how to take it back.
+//! A transaction in progress: its writes so far, and how to roll them back.
 //!
-//! Invariants: until `commit` nothing but the working root's own tables and index has changed, and
-//! `abort` restores them exactly; reads in between see the transaction's own writes; all writes have
-//! one revision, each its own number in it.
+//! Invariants: before `commit`, only the working root's tables and index change, and `abort` restores them exactly.
+//! Reads see the transaction's own writes. All writes share one revision, and each has its own sub-revision.
 
 use crate::machine::read::authority::{Authorized, Opened};
 use crate::machine::read::{Source, event};
@@ -22,18 +21,18 @@ use std::sync::Arc;
 
 pub(super) struct Work<'m> {
     pub(super) machine: &'m mut Machine,
-    /// The revision of whatever this transaction writes.
+    /// The revision of this transaction's writes.
     pub(super) main: Revision,
-    /// The tables before it; its index is undone key by key, since holding the former index would
-    /// cost a copy of every path that is changed.
+    /// The tables before the transaction. The index is rolled back key by key instead, because holding the old index
+    /// would force a copy of every changed path.
     before: Tables,
     undo: SmallVec<[(Bytes, Option<Arc<KeyRecord>>); 1]>,
-    /// In step with the records that it has added to `machine.pending`.
+    /// The superseded versions, one for each record that this transaction added to `machine.pending`.
     pub(super) former: SmallVec<[Former; 1]>,
     first_pending: usize,
     first_change: usize,
     pub(super) superseded_bytes: u64,
-    /// Versions that compaction had released, and that went when their keys were written.
+    /// Compacted versions that were removed from the index when their keys were written.
     outlived: Vec<Place>,
     /// Something other than a delete was written.
     pub(super) grew: bool,
@@ -86,7 +85,7 @@ impl<'m> Work<'m> {
         Source { root, pending: &self.machine.pending, newest }
     }
 
-    /// Of whatever this transaction writes.
+    /// Returns the time and author to record with this transaction's writes.
     pub(super) fn stamp(&self) -> Stamp {
         let numbers = self.machine.root.numbers;
         if numbers.feature_level < OWNERS_FEATURE_LEVEL {
@@ -95,7 +94,7 @@ impl<'m> Work<'m> {
         Stamp { at_ms: numbers.now_ms, author: self.machine.author.clone() }
     }
 
-    /// The number of the next write.
+    /// Returns the sub-revision of the next write.
     pub(super) fn sub(&self) -> Result<u32, Stop> {
         u32::try_from(self.former.len()).map_err(|_| Stop::invariant("a transaction of over four billion writes"))
     }
@@ -108,8 +107,8 @@ impl<'m> Work<'m> {
         self.machine.pending.push(Arc::new(record));
     }
 
-    /// The history of a key's next version. What compaction has released goes now, when it costs
-    /// nothing; the trimmer would have to look for the key.
+    /// Returns the history for a key's next version. Drops compacted versions now, while that is free; the trimmer
+    /// would have to look the key up.
     pub(super) fn continued(&mut self, old: &KeyRecord) -> History {
         let machine = &*self.machine;
         let room = limits::OUTLIVED_MAX.saturating_sub(machine.outlived.len() + self.outlived.len());
@@ -131,7 +130,7 @@ impl<'m> Work<'m> {
         self.undo.push((name, old));
     }
 
-    /// Changes what a key is attached to without writing a version of it.
+    /// Changes a key's lease without creating a new version of the key.
     pub(super) fn hang(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), Stop> {
         let old = self.indexed(key).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?;
         let new = old.with_lease(self.attach(&old.key, old.head.lease, choice)?);
@@ -139,7 +138,7 @@ impl<'m> Work<'m> {
         Ok(())
     }
 
-    /// Evaluates every compare, at every depth, against the state before any write; then runs.
+    /// Evaluates every compare, at every depth, against the state before any write. Then runs the transaction.
     pub(super) fn txn(&mut self, txn: Authorized<&Txn>) -> Result<TxnReply, Stop> {
         let plan = self.source().plan(txn)?;
         self.foresee(txn, &plan)?;
@@ -155,7 +154,8 @@ impl<'m> Work<'m> {
         Ok(reply)
     }
 
-    /// Whether there is room for what was written. What is above a limit already may become less.
+    /// Checks the writes against the quota and the key and lease limits. A count that is already over its limit may
+    /// shrink.
     pub(super) fn within_limits(&mut self) -> Result<(), Rejection> {
         if !self.grew {
             return Ok(());
@@ -175,7 +175,7 @@ impl<'m> Work<'m> {
         Ok(())
     }
 
-    /// The events of what was written, if anything was.
+    /// Commits the transaction and returns its events, or `None` if it wrote nothing.
     pub(super) fn commit(self) -> Option<RevisionEvents> {
         if self.former.is_empty() {
             return None;
@@ -190,7 +190,7 @@ impl<'m> Work<'m> {
         let events: Arc<[Event]> =
             records.iter().zip(&self.former).map(|(record, former)| event(record, former.place)).collect();
         for (_, old) in self.undo {
-            // A former version is told of as it was written, which this one is not any more.
+            // A previous value is reported as it was written, so do not cache one whose lease has changed since.
             if let Some(old) = old.filter(|old| old.head.is_live() && !old.slot.is_rehung()) {
                 machine.values.keep_former(old);
             }

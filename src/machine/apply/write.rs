@@ -1,4 +1,4 @@
-//! Writing one version: put or tombstone, with its attachment, hash and accounting.
+//! Writes one version of a key, a put or a tombstone, and updates its lease attachment, the hash and the byte counts.
 
 use super::work::{Former, Work};
 use crate::machine::read::live_in;
@@ -11,12 +11,13 @@ use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A shared buffer has a header of its own, 32 bytes with the allocator's rounding.
+/// Values up to this size are copied, not shared. A shared buffer needs its own header: 32 bytes after allocator
+/// rounding.
 const OWN_BYTES_MAX: usize = 1024;
 
 pub(super) struct Write<'a> {
     pub(super) key: &'a Bytes,
-    /// What the index has of this key.
+    /// The key's current index entry.
     pub(super) old: Option<&'a KeyRecord>,
     pub(super) value: Bytes,
     pub(super) content_type: Option<Arc<str>>,
@@ -24,7 +25,7 @@ pub(super) struct Write<'a> {
 }
 
 pub(super) struct Written {
-    /// As the index has it.
+    /// The index's copy of the key, if it already had one.
     pub(super) key: Bytes,
     pub(super) version: i64,
     pub(super) lease: LeaseId,
@@ -97,7 +98,7 @@ impl Work<'_> {
         reason: DeleteReason,
         prev_kv: bool,
     ) -> Result<Deleted, Stop> {
-        // Revisions of this transaction are one above the store's until it commits.
+        // Until this transaction commits, its writes are at a revision above the store's.
         let found: Vec<Arc<KeyRecord>> =
             live_in(&self.machine.root, range, Direction::Forward, self.main, 0).map(|live| live.key.clone()).collect();
         let mut deleted = Deleted::default();
@@ -127,7 +128,8 @@ impl Work<'_> {
             stamp: self.stamp(),
         };
         let head = Head { main, create: 0, version: 0, lease: 0, content_type: None, hash: [0; 2], value_size: 0, sub };
-        // A tombstone is history from the start. The one revision it outlives its own compaction by is not counted.
+        // A tombstone counts as history from the start. It outlives its own compaction by one revision, which is not
+        // counted.
         self.superseded_bytes += logical_bytes(old.key.len(), 0, None);
         self.supersede(Some(old), head, record);
         Ok(())
@@ -146,7 +148,7 @@ impl Work<'_> {
         Ok(deleted)
     }
 
-    /// Moves a key from the lease that it has to the one that is chosen, which it answers.
+    /// Moves a key from its current lease to the chosen one, and returns the new lease's id.
     pub(super) fn attach(&mut self, key: &Bytes, current: LeaseId, choice: LeaseChoice) -> Result<LeaseId, Stop> {
         let wanted = match choice {
             LeaseChoice::Detach => 0,
@@ -187,7 +189,8 @@ fn head_bytes(key: &KeyRecord) -> u64 {
     logical_bytes(key.key.len(), value, key.head.content_type.as_deref())
 }
 
-/// Bytes of its own where a copy is cheaper than what sharing them would cost for as long as they live.
+/// Copies a small value and shares a large one. For small values, a copy is cheaper than the lasting overhead of
+/// sharing.
 fn own(value: &Bytes) -> Bytes {
     if value.len() <= OWN_BYTES_MAX { Bytes::copy_from_slice(value) } else { value.clone() }
 }

@@ -1,8 +1,8 @@
-//! Blocks of history that are read from where they lie, in the file of the image that a machine was restored
-//! from: they need not be written once more.
+//! A read-only engine that reads history blocks straight from the snapshot file that a machine was restored from, so
+//! that they need not be written again.
 //!
-//! A block's number is the place of its length in that file. Nothing is put in. It must not know what a block
-//! holds, or what becomes of the file's name.
+//! A block's number is the file offset of its length prefix. This module must not know what a block contains, or what
+//! happens to the file's name.
 
 use crate::machine::image::BLOCK_LENGTH_BYTES;
 use crate::model::{Fault, limits};
@@ -11,13 +11,13 @@ use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// What one read fetches: most blocks are whole in it.
+/// The size of one read. Most blocks fit into it.
 const READ_BYTES: usize = limits::BLOCK_BYTES_TARGET + (4 << 10);
 
 #[derive(Debug)]
 struct ImageFile(SnapshotBytes);
 
-/// The place of the next block of the image.
+/// Tracks the file offset of the image's next block.
 #[derive(Debug)]
 pub(super) struct Places {
     next: u64,
@@ -25,13 +25,13 @@ pub(super) struct Places {
 }
 
 impl Places {
-    /// At the first block, and the engine that has them all.
+    /// Returns a tracker at the first block, and the engine that reads from the file.
     pub(super) fn begin(file: SnapshotBytes) -> (Self, Arc<dyn Engine>) {
         let places = Self { next: file.first_block(), between: file.between_blocks() };
         (places, Arc::new(ImageFile(file)))
     }
 
-    /// Where the block's bytes are; on to the next.
+    /// Returns the file offset of `block` and advances to the next block.
     pub(super) fn pass(&mut self, block: &[u8]) -> u64 {
         let at = self.next;
         let length = u64::try_from(block.len()).unwrap_or(u64::MAX);

@@ -1,9 +1,11 @@
-//! An image: one state of the machine as a stream of blocks, for snapshots.
+//! Images: one state of the machine as a stream of blocks, for snapshots.
 //!
-//! A header, the small tables in bounded blocks, every readable version in revision order, and an
-//! end with counts and the state hash. Invariants: taking an image is O(1) and does not hold up
-//! applies; what it needs stays in the block store until it is dropped; which records it holds
-//! depends on logical state only, not on what has been trimmed (how they are packed does).
+//! An image has a header, the small tables in blocks of bounded size, every readable version in revision order, and an
+//! end block with counts and the state hash.
+//!
+//! Invariants: taking an image is O(1) and does not block apply. The data it needs stays in the block store until it is
+//! dropped. The records it contains depend only on logical state, not on what has been trimmed, although their packing
+//! does.
 
 mod file;
 pub(super) mod restore;
@@ -27,34 +29,35 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-/// What a block holds; its first byte.
+/// The block kinds. A block's first byte is its kind.
 pub(super) const HEADER: u8 = 1;
 pub(super) const ATTACHMENTS: u8 = 3;
 pub(super) const IDEMPOTENCY: u8 = 4;
 pub(super) const END: u8 = 6;
-/// Blocks of the block store, each behind its length.
+/// Blocks of the block store, each prefixed with its length.
 pub(super) const RECORDS: u8 = 7;
 pub(super) const BLOCK_LENGTH_BYTES: usize = 4;
-/// 2 were leases before they had generations, in no release.
+/// Leases. Kind 2 held leases without generations, and was never released.
 pub(super) const LEASES: u8 = 8;
-/// Only where there are any: images without users are those of releases without them.
+/// The auth tables. Omitted if unused, so that images without users match those of releases without them.
 pub(super) const AUTH: u8 = 9;
-/// Of the idempotency records' clock. Images of builds that let them age by log time have none.
+/// The offset of the idempotency records' clock. Absent in images from builds that aged records by log time.
 pub(super) const STEPS: u8 = 10;
-/// Whom leases were granted to, and the longest value: in images of a level that knows them, where there are any.
+/// The block kinds for lease owners and the value size limit. Written only if set, at a feature level that supports
+/// them.
 pub(super) const OWNERS: u8 = 11;
 pub(super) const VALUE_LIMIT: u8 = 12;
-/// The table of namespaces, and what a namespace may have: where there is something to tell.
+/// The block kinds for the table of namespaces and a namespace's limits. Written only if set.
 pub(super) const NAMESPACES: u8 = 13;
 pub(super) const LIMITS: u8 = 14;
-/// The number of a namespace, whose own image follows.
+/// The id of the namespace whose image follows.
 pub(super) const NAMESPACE: u8 = 15;
-/// A namespace that is only read.
+/// Marks a namespace as read-only after a fault.
 pub(super) const STOPPED: u8 = 16;
 /// The highest revision of any deleted namespace.
 pub(super) const REVISION_FLOOR: u8 = 17;
 
-/// Blocks aim at this many bytes; one huge record may take a block of its own.
+/// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 
@@ -98,7 +101,7 @@ pub(super) struct End {
     pub(super) state_hash: u128,
 }
 
-/// A state, held until it has been written.
+/// A state that is pinned until it has been written out.
 pub struct Image {
     root: Arc<Root>,
     _pin: Pin,
@@ -111,7 +114,7 @@ impl fmt::Debug for Image {
 }
 
 impl Machine {
-    /// The state after the last applied entry.
+    /// Returns an image of the state after the last applied entry.
     #[must_use]
     pub fn image(&self) -> Image {
         let root = self.published.newest();
@@ -120,7 +123,7 @@ impl Machine {
 }
 
 impl Image {
-    /// As that of a store of its own, without what only says what it may have here and what there is beside it.
+    /// Converts this to the image of a standalone store: without limits, the read-only flag or the table of namespaces.
     #[must_use]
     pub(in crate::machine) fn alone(self) -> Self {
         let mut root = Root::clone(&self.root);
@@ -145,17 +148,17 @@ impl Image {
         self.root.membership.clone()
     }
 
-    /// About how many bytes `write_to` will emit.
+    /// Estimates how many bytes `write_to` will emit.
     #[must_use]
     pub fn size_hint(&self) -> u64 {
         self.root.used_bytes()
     }
 
-    /// Emits the blocks, in order. `go_on` is asked for every block that is looked at: of many, one after the
-    /// other, nothing may be left to emit.
+    /// Emits the blocks in order. Calls `go_on` for every stored block that it examines, because a long run of them may
+    /// have nothing to emit.
     ///
     /// # Errors
-    /// Of the block store, or of `go_on` or `emit`, which ends the stream.
+    /// A fault from the block store, `go_on` or `emit`. It ends the stream.
     pub fn write_to(
         &self,
         go_on: &dyn Fn() -> Result<(), Fault>,
@@ -178,7 +181,7 @@ impl Image {
         emit(&block(HEADER, &header)?)?;
         let leases = root.leases.iter().map(|(id, lease)| PortableLease::new(id, lease));
         let attachments = root.attached.iter().map(|(id, key)| (id, key.clone()));
-        // The end's hash speaks for them.
+        // The end block has no counts for these tables. Its state hash covers them.
         if let Some(steps) = root.idempotency.steps() {
             emit(&block(STEPS, &steps)?)?;
         }
@@ -211,8 +214,8 @@ impl Image {
         emit(&block(END, &end)?)
     }
 
-    /// The block store's blocks go into the image as they are, but for those at or below the
-    /// compacted revision, whose unreadable records are left out.
+    /// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the
+    /// compacted revision are left out.
     fn write_records(
         &self,
         go_on: &dyn Fn() -> Result<(), Fault>,
@@ -228,7 +231,7 @@ impl Image {
             go_on()?;
             next = after(last);
             match content {
-                // All that was written after the compacted revision can still be read.
+                // Everything written after the compacted revision is still readable.
                 WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => out.whole(&block)?,
                 WalkedContent::Encoded(block) => out.some(self, &block.records_from(first)?)?,
                 WalkedContent::Records(records) => out.some(self, &records)?,
@@ -305,7 +308,7 @@ impl Packer<'_> {
     }
 }
 
-/// The planted bugs: a state that has lost a part of itself, and does not know.
+/// Injected bugs for tests: drops a part of the state and adjusts the hash to match.
 #[cfg(debug_assertions)]
 fn forgetful(root: &Root) -> Root {
     let mut root = root.clone();
@@ -327,7 +330,7 @@ pub(in crate::machine) fn block<T: Serialize>(kind: u8, content: &T) -> Result<V
     Ok(bytes)
 }
 
-/// Emits a table in bounded blocks and answers how many entries it has.
+/// Emits a table in blocks of bounded size, and returns its number of entries.
 fn table<T: Serialize>(
     kind: u8,
     entries: impl Iterator<Item = T>,

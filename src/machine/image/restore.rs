@@ -1,8 +1,7 @@
-//! Building machines from the blocks of images.
+//! Builds machines from the blocks of images.
 //!
-//! Invariants: nothing in the blocks is trusted: order, counts, references between tables and the
-//! state hash are checked, and what does not fit is a `Fault::Corrupt`; a restored machine has the
-//! hash and gives the answers of the one that was imaged.
+//! Invariants: the blocks are not trusted. Order, counts, references between tables and the state hash are checked, and
+//! any mismatch is a `Fault::Corrupt`. A restored machine has the same hash and gives the same replies as the original.
 
 pub(in crate::machine) mod verify;
 
@@ -28,22 +27,22 @@ use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Threads that decode blocks of records, and how many each gets at a time.
+/// The number of threads that decode record blocks. Each gets `BLOCKS_EACH` blocks at a time.
 const DECODERS: usize = 4;
 const BLOCKS_EACH: usize = 4;
-/// Put in order between two moments of giving way.
+/// The number of keys to index between two calls of `give_way`.
 const KEYS_BETWEEN: usize = 128;
 const WRITTEN_TWICE: &str = "a key written twice at one revision";
 
-/// The machines of a member's image, one after the other, the default namespace's first.
+/// The machines loaded from a member's image, with `default` first.
 pub(in crate::machine) struct Restored {
-    /// With the numbers of their namespaces.
+    /// Each machine with its namespace id.
     pub(in crate::machine) machines: Vec<(NamespaceId, Machine)>,
 }
 
 impl Restored {
-    /// Over an empty block store, which is filled; or, with the file that the blocks are from, over a new one, the
-    /// blocks of history being left where they lie.
+    /// Loads images into an empty block store. If `file` is the blocks' source, history stays in that file and the
+    /// block store must be new.
     ///
     /// # Errors
     /// `Corrupt` if the blocks are not whole images; faults of the blocks or of the store.
@@ -57,7 +56,7 @@ impl Restored {
         Self::over(file, values, options, blocks)
     }
 
-    /// As `from`, where values have their place.
+    /// Like `from`, but uses an existing value cache.
     pub(in crate::machine) fn over(
         file: Option<SnapshotBytes>,
         values: Arc<Values>,
@@ -103,15 +102,15 @@ struct Restore {
     places: Option<Places>,
     header: Option<Header>,
     attachments: Vec<(Bytes, LeaseId)>,
-    /// What each block has of its keys, with their older versions in it: a run sorted by key from each, the blocks in
+    /// The keys of each block, with their older versions in that block: one run per block, sorted by key, in block
     /// order.
     versions: Vec<Arc<KeyRecord>>,
-    /// Versions in all of them.
+    /// The total number of versions loaded.
     records: u64,
-    /// With where they lie.
+    /// Record blocks waiting to be decoded, with their file offsets.
     undecoded: Vec<(Bytes, Option<u64>)>,
-    /// Bytes of the records whose values stay in memory, and where that ends. A value's bytes are its
-    /// own: a slice would keep a whole block of the image alive.
+    /// The bytes of records whose values are cached; `value_bytes_max` is the limit. Values are copied, because a slice
+    /// would keep a whole block of the image alive.
     value_bytes: u64,
     value_bytes_max: u64,
     give_way: fn(),
@@ -149,7 +148,7 @@ impl Restore {
         }
     }
 
-    /// For the image after this one, whose number is in `block`.
+    /// Starts loading the next namespace's image. `block` is the block with its id.
     fn following(&mut self, root: Root, block: &Bytes) -> Self {
         let mut places = self.places.take();
         if let Some(places) = &mut places {
@@ -267,7 +266,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Decodes and hashes the blocks that have gathered, in parallel, and stores them.
+    /// Decodes and hashes the waiting blocks in parallel, and stores them.
     fn records(&mut self) -> Result<(), Fault> {
         let blocks = std::mem::take(&mut self.undecoded);
         let (with_values, give_way) = (self.value_bytes < self.value_bytes_max, self.give_way);
@@ -334,10 +333,10 @@ impl Restore {
         Ok(root)
     }
 
-    /// Sorts the versions into keys with histories.
+    /// Builds the index by grouping the versions into keys with histories.
     fn index(&mut self) -> Result<Index, Fault> {
         let mut versions = std::mem::take(&mut self.versions);
-        // Stable, and quick because of the runs.
+        // The sort is stable, and fast because the input consists of sorted runs.
         versions.sort_by(|a, b| a.key.cmp(&b.key));
         self.attachments.sort();
         let mut attachments = std::mem::take(&mut self.attachments).into_iter().peekable();
@@ -392,14 +391,14 @@ impl Restore {
     }
 }
 
-/// The blocks of records in one block of the image, and the newest version that each key has there, sorted by key, with
-/// the older ones. So a key that changes all the time costs little more than its places.
+/// One decoded block of the image: its record blocks, and each key's newest version in it, sorted by key. Older
+/// versions are kept only as locations, so a frequently written key costs little memory.
 #[derive(Default)]
 struct Decoded {
     blocks: Vec<EncodedBlock>,
     versions: Vec<Arc<KeyRecord>>,
     records: u64,
-    /// Of the values that stay in memory.
+    /// The bytes of the records whose values are cached.
     value_bytes: u64,
 }
 

@@ -1,7 +1,8 @@
-//! Applies a long command on another thread, while the log goes on for the other namespaces.
+//! Applies a long command on another thread, while the log continues for the other namespaces. Its namespace is "away"
+//! until the store is put back.
 //!
-//! Invariants: at most one namespace is away, and nothing that concerns it, or all namespaces, is applied meanwhile. The
-//! result is therefore the same as if the command were applied in its place, and members need not agree on what is long.
+//! Invariants: at most one namespace is away, and no entry that affects it, or all namespaces, is applied meanwhile.
+//! The result is therefore the same as applying the command in log order, and members need not agree on what is long.
 
 use super::entry::changes_cluster;
 use super::{Changes, Machines, Readers};
@@ -70,7 +71,7 @@ impl Machines {
         Ok(Some(Away { namespace, alone, at, batch: batch.clone() }))
     }
 
-    /// Puts the store back. From here on it is as if the entry had been applied in its place.
+    /// Puts the store back. The state is then the same as if the entry had been applied in log order.
     pub fn take_back(&mut self, Back { machine, told, .. }: Back) -> Changes {
         self.put(told.namespace, machine);
         self.record_progress();

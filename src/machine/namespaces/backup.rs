@@ -29,7 +29,7 @@ impl Machines {
         Self::from_restored(Restored::over(None, values, options, blocks)?)
     }
 
-    /// One namespace's state after the last applied entry, as the image of a lone store.
+    /// Returns one namespace's state after the last applied entry, as the image of a standalone store.
     #[must_use]
     pub fn image_of(&self, namespace: NamespaceId) -> Option<Image> {
         self.get(namespace).map(|machine| machine.image().alone())
@@ -87,7 +87,7 @@ impl Machines {
         let dropped = self.cluster.namespaces.iter().filter(|(name, _)| theirs.namespaces.find(name).is_none());
         let revisions = dropped.filter_map(|(_, id)| Some(self.get(id)?.root.numbers.revision));
         self.retire_revisions(revisions.fold(theirs.namespaces.revision_floor(), Ord::max));
-        // The table is replaced before anybody can read it: the backup's ids may mean other namespaces here.
+        // Replace the table before any reader can see it: the backup's ids may mean other namespaces here.
         let Root { namespaces, sum, .. } = &mut default.root;
         sum.remove(namespaces.hash());
         namespaces.clone_from(&self.cluster.namespaces);
@@ -149,7 +149,7 @@ impl Machines {
         found.ok_or_else(|| Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
     }
 
-    /// Makes a lone store of the named namespace, or of the backup's only store.
+    /// Makes a standalone store from the named namespace, or from the backup's only store.
     ///
     /// # Errors
     /// As `has_for`.

@@ -1,7 +1,7 @@
 //! Applies one log entry: each proposal goes to the store of its namespace.
 //!
-//! Invariant: a fault in a namespace undoes what the entry did there and makes that namespace read-only. It ends the
-//! member only if it is the disk's, or if it is in `default`, whose store records the cluster's state.
+//! Invariant: a fault in a namespace undoes what the entry did there and makes that namespace read-only. It stops the
+//! member only if it is a disk error, or if it occurs in `default`, whose store records the cluster's state.
 
 use super::{Machines, TermStart};
 use crate::machine::apply::Outcome;
@@ -37,9 +37,9 @@ impl Changes {
 /// The result of one log entry.
 #[derive(Debug, Default)]
 pub struct AppliedEntry {
-    /// One for each proposal, in order.
+    /// One outcome per proposal, in order.
     pub outcomes: Vec<Outcome>,
-    /// One for each namespace that the entry touched, ordered by id.
+    /// The changes in each namespace that the entry touched, ordered by id.
     pub changes: Vec<Changes>,
     /// Stores that were deleted or replaced. Dropping a large one takes a while, so that is left to the caller.
     pub retired: Vec<(NamespaceId, Machine)>,
@@ -52,7 +52,7 @@ struct Entry<'a> {
     batch: &'a Batch,
     touched: BTreeMap<NamespaceId, Touched>,
     retired: Vec<(NamespaceId, Machine)>,
-    /// The namespaces in which it met a fault.
+    /// The namespaces in which the entry caused a fault.
     stopped: Vec<NamespaceId>,
 }
 
@@ -102,7 +102,7 @@ impl Machines {
     /// Applies one log entry. After a fault the machines are not usable.
     ///
     /// # Errors
-    /// Only faults; what is wrong with a single proposal is its outcome.
+    /// Only faults. A rejected proposal is reported in its outcome.
     pub fn apply_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
         let applied = self.apply_to_stores(at, batch)?;
         self.publish_cluster();
@@ -113,7 +113,7 @@ impl Machines {
         Ok(applied)
     }
 
-    /// Applies a log entry without proposals: a blank one, or a membership.
+    /// Applies a log entry without proposals: a blank entry or a membership change.
     ///
     /// # Errors
     /// A fault if the log went backwards.
@@ -128,7 +128,7 @@ impl Machines {
         Ok(())
     }
 
-    /// Moves log time and position as this entry does, without applying its proposals.
+    /// Advances log time and position past this entry without applying its proposals.
     pub(super) fn pass_over(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
         self.apply_entry(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
     }
@@ -158,7 +158,7 @@ impl Machines {
         let outcomes = batch.proposals.iter().map(|proposal| self.apply_proposal(proposal, &mut entry));
         let mut outcomes = outcomes.collect::<Result<Vec<_>, _>>()?;
         let (mut changes, mut has_changed_accounts) = (Vec::with_capacity(entry.touched.len()), false);
-        // `default` ends last, so that its position never runs ahead of another store's state.
+        // `default` finishes last, so that its position never runs ahead of another store's state.
         while let Some((namespace, Touched { events, accounts_before })) = entry.touched.pop_last() {
             match self.update(namespace, |machine| (machine.end(at), AccountsVersion::new(machine))) {
                 Some((Ok(leases), accounts)) => {

@@ -9,11 +9,11 @@ use imbl::OrdMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A cheap handle that follows as namespaces are created and deleted.
+/// A cheap handle to all readers. It stays current as namespaces are created and deleted.
 #[derive(Debug, Clone)]
 pub struct Readers {
     all: Arc<ArcSwap<OrdMap<NamespaceId, Reader>>>,
-    /// Also in `all`. It is never removed, so it can be borrowed.
+    /// The reader of `default`, which is also in `all`. It is never removed, so it can be borrowed.
     default: Reader,
     cluster: Arc<ArcSwap<Cluster>>,
     account_changes: Arc<AtomicU64>,
@@ -31,7 +31,7 @@ impl Readers {
         &self.default
     }
 
-    /// `None` if the namespace does not exist.
+    /// Returns a namespace's reader, or `None` if the namespace does not exist.
     #[must_use]
     pub fn of(&self, namespace: NamespaceId) -> Option<Reader> {
         self.all.load().get(&namespace).cloned()

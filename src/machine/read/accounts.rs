@@ -1,8 +1,8 @@
 //! Answers questions about accounts: what may a caller do, who has a right, what does a user hold, and what would a
 //! command change.
 //!
-//! Invariant: `Rights` decides every answer about a right, as it does for real requests. Nothing here checks who asks:
-//! `service` must do that first.
+//! Invariant: `Rights` decides every answer about a right, as it does for real requests. Nothing here checks that the
+//! caller may ask: `service` must do that first.
 
 use super::authority::{Demand, Request, Standing};
 use super::rights::Rights;
@@ -56,7 +56,7 @@ impl View {
         self.root.auth.users().map(|name| &**name)
     }
 
-    /// The store's own roles, followed by the ready ones.
+    /// Returns the user-defined roles, followed by the built-in ones.
     pub(crate) fn list_role_names(&self) -> impl Iterator<Item = &str> {
         let ready = ReadyRole::ALL.iter().map(|role| role.name()).chain([ROOT, ON_CALL]);
         let ready = ready.filter(|name| self.root.auth.role(name).is_none() && self.is_builtin_role(name));
@@ -85,7 +85,7 @@ impl View {
         self.root.auth.list_holders(role).map(ToString::to_string).collect()
     }
 
-    /// The roles that count for a caller in this namespace.
+    /// Returns the roles that apply to a caller in this namespace.
     pub(crate) fn list_caller_roles(&self, caller: &Caller) -> Vec<String> {
         match self.tables().find_standing(caller) {
             Ok(Standing::Everything) => vec![ROOT.to_owned()],

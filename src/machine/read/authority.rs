@@ -1,9 +1,8 @@
-//! Rights, decided once per request for its whole tree of operations.
+//! Authorisation, decided once per request for its whole tree of operations.
 //!
-//! Invariants: `Authorized` can only be made here, and everything that touches keys, values or
-//! leases takes one, so no door can forget a nested transaction, a `prev_kv`, a compare or a lease.
-//! A request lists the rights it needs as a whole; whether its caller has them is decided by the tables as
-//! they are then, so no right outlives its revocation.
+//! Invariants: only this module can create an `Authorized`, and everything that touches keys, values or leases requires
+//! one, so no API can forget a nested transaction, a `prev_kv`, a compare or a lease. A request lists all the rights
+//! that it needs. They are checked against the tables as they are at that moment, so no right outlives its revocation.
 
 use super::rights::{NarrowRight, Rights};
 use crate::machine::state::auth::{AuthState, User};
@@ -19,7 +18,7 @@ use crate::model::{
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Something that a caller was allowed to do.
+/// A request that has passed authorisation.
 #[derive(Debug, Clone, Copy)]
 pub struct Authorized<T>(T);
 
@@ -29,9 +28,9 @@ impl<T: Copy> Authorized<T> {
     }
 }
 
-/// The parts of what was allowed as a whole are allowed.
+/// The parts of an authorised request are authorised too.
 impl<'a> Authorized<&'a Command> {
-    /// The fences around a command, and the command.
+    /// Splits a fenced command into its fences and the inner command.
     pub(crate) fn fenced(self) -> Option<(&'a [Fence], Authorized<&'a Command>)> {
         if let Command::Fenced { fences, command } = self.0 { Some((fences, Authorized(command))) } else { None }
     }
@@ -67,7 +66,7 @@ impl<'a> Authorized<&'a Op> {
     }
 }
 
-/// An allowed operation by how it is carried out.
+/// An authorised operation, classified by how it is executed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Opened<'a> {
     Txn(Authorized<&'a Txn>),
@@ -75,7 +74,7 @@ pub(crate) enum Opened<'a> {
     Write(Authorized<&'a Op>),
 }
 
-/// Whatever can be asked for: it knows all the rights it needs.
+/// A request that can list all the rights that it needs.
 pub trait Request {
     fn needs(&self, need: &mut dyn FnMut(Need));
 
@@ -90,10 +89,10 @@ pub trait Request {
     }
 }
 
-/// Gets an operation, and the conditions that hold whenever it runs.
+/// Decides whether an operation is exempt from the usual check, given the compares that hold whenever it runs.
 type Waiver<'a> = &'a dyn Fn(&Op, &[Compare]) -> bool;
 
-/// Rights that are asked for without a command.
+/// A list of rights to check without a command.
 #[derive(Debug, Clone)]
 pub(crate) struct Demand {
     pub(crate) needs: Vec<Need>,
@@ -153,7 +152,7 @@ fn find_user<'a>(auth: &'a AuthState, account: Account<'_>) -> Result<&'a User, 
 }
 
 impl Cluster {
-    /// Whether the caller may do anything in every namespace, once the cluster has authentication.
+    /// Checks whether the caller may do anything in every namespace when the cluster has authentication enabled.
     fn is_root(&self, caller: &Caller) -> Result<bool, AuthRefusal> {
         match (caller, caller.account()) {
             (Caller::System, _) => Ok(true),
@@ -195,15 +194,16 @@ impl<'a> Tables<'a> {
         self.own.auth.enabled() || self.scope.is_some_and(|scope| scope.cluster.auth.enabled())
     }
 
-    /// The caller's account, if it is one of this namespace.
+    /// Returns the caller's account if it belongs to this namespace.
     pub(super) fn find_own_account(self, caller: &Caller) -> Option<Account<'_>> {
         caller.account().filter(|account| account.namespace == self.namespace())
     }
 
-    /// Grants `request` if its caller is who it says and has every right it needs.
+    /// Authorises `request` if the caller's authentication is still valid and it has every right that the request
+    /// needs.
     ///
     /// # Errors
-    /// `Auth` if nobody is named, or somebody who is void by now; `PermissionDenied` with the first right that is missing.
+    /// `Auth` if the caller is anonymous or no longer valid; `PermissionDenied` with the first missing right.
     pub(crate) fn authorize<'r, T: Request + ?Sized>(
         self,
         caller: &Caller,
@@ -258,7 +258,7 @@ impl<'a> Tables<'a> {
         roles.map(str::to_owned).collect()
     }
 
-    /// Who is to own the leases that this caller is granted, and to have written what it writes.
+    /// Returns the name to record as the owner of the caller's leases and the author of its writes.
     pub(crate) fn author(self, caller: &Caller) -> Option<Arc<str>> {
         if self.own.numbers.feature_level < OWNERS_FEATURE_LEVEL || !self.enabled() {
             return None;
@@ -306,7 +306,7 @@ impl Request for Command {
             Self::TtlClear { key } => write(KeyRange::key(key.clone()), false, LeaseChoice::Detach, need),
             Self::LeaseRevoke { id, .. } => need(Need::Lease(*id)),
             Self::Revert(revert) => write(revert.range.clone(), true, LeaseChoice::Keep, need),
-            // A refusal tells who holds.
+            // A rejection reveals the current holder, so a fence needs read access.
             Self::Fenced { fences, command } => {
                 fences.iter().for_each(|fence| need(Need::Read(fence.of.claims())));
                 command.needs_except(is_waived, need);
@@ -345,11 +345,11 @@ impl Request for Op {
             Self::Put(put) => write(KeyRange::key(put.key.clone()), put.prev_kv, put.lease, need),
             Self::Delete { range, prev_kv } => write(range.clone(), *prev_kv, LeaseChoice::Detach, need),
             Self::Range(range) => range.needs(need),
-            // The answer tells the former value, or part of it.
+            // The reply reveals the previous value, or part of it.
             Self::Add { key, lease, .. } => write(KeyRange::key(key.clone()), true, *lease, need),
             Self::MergePatch { key, prev_kv, lease, .. } => write(KeyRange::key(key.clone()), *prev_kv, *lease, need),
             Self::Session { .. } => need(Need::Grant),
-            // The answer tells what is left.
+            // The reply reveals the remaining permits.
             Self::RateTake { key, lease, .. } => {
                 let lease = LeaseChoice::Implicit { id: *lease, ttl_ms: 0 };
                 write(KeyRange::key(key.clone()), true, lease, need);
@@ -365,21 +365,21 @@ impl Request for RangeOp {
     }
 }
 
-/// Tokens are issued and renewed by members, on behalf of who has shown a password or a token.
+/// Members issue and renew tokens on behalf of a client that has presented a password or a token.
 impl Request for AuthCommand {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Administer);
     }
 }
 
-/// What is not an operation on keys says what it needs itself.
+/// Requests that are not key operations name the right that they need directly.
 impl Request for Need {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(self.clone());
     }
 }
 
-/// Reading is all that is asked of a range by itself.
+/// A bare range needs only read access.
 impl Request for KeyRange {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.clone()));

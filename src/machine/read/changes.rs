@@ -1,9 +1,9 @@
-//! The newest changes of a range, whatever else has changed.
+//! Finds the newest changes in a key range, however much has changed outside it.
 //!
-//! The index knows below which of its nodes something has changed since a revision, so a look over the range costs no
-//! more than what has. How far back to look is not known before: each look goes further than the one before it, until
-//! there is enough. For a late page of a large range that would visit most keys again, and reading the stored history
-//! backwards is cheaper. Neither cost is known before, so the two ways take turns with a growing budget.
+//! Each index node knows the newest revision below it, so scanning the range costs only as much as has changed. How far
+//! back to scan is not known in advance, so each scan goes further than the last until it finds enough. For a late page
+//! of a large range that would revisit most keys, and reading the stored history backwards is cheaper. Neither cost is
+//! known in advance, so the two strategies alternate with a growing budget.
 
 use super::Source;
 use super::authority::Authorized;
@@ -14,7 +14,8 @@ use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limit
 use crate::storage::record;
 use std::collections::BTreeMap;
 
-/// How many revisions the first look covers for each change that is wanted, and by how much the next one has more.
+/// The number of revisions that the first scan covers per requested change. Each later scan covers `FURTHER` times
+/// more.
 const REVISIONS_FOR_EACH: i64 = 4;
 const FURTHER: i64 = 16;
 /// Reading one stored record costs about as much as visiting this many keys in the index.
@@ -28,7 +29,7 @@ impl Source<'_> {
         let (compacted, current) = (self.root.numbers.compacted, self.root.numbers.revision);
         let before = op.before.unwrap_or((Revision::MAX, 0)).min((current + 1, 0));
         let limit = usize::try_from(op.limit.max(1)).unwrap_or(usize::MAX - 1);
-        // One more than wanted tells that there is more.
+        // Fetch one extra change to detect whether there are more.
         let count = limit.saturating_add(1);
         let mut records_max = count.saturating_mul(4);
         let found = loop {
@@ -56,9 +57,10 @@ impl Source<'_> {
         Ok(page)
     }
 
-    /// The newest `count` changes before a place. Returns `None` if a look would visit more than `keys_max` keys.
+    /// Finds the newest `count` changes before `before` in the index. Returns `None` if a scan would visit more than
+    /// `keys_max` keys.
     fn search_index(&self, op: &ChangesOp, before: record::Place, count: usize, keys_max: usize) -> Option<Found<'_>> {
-        // What was written at the compacted revision itself is told of, too.
+        // Writes at the compacted revision itself are reported too.
         let end = self.root.numbers.compacted.saturating_sub(1).max(0);
         let mut span = i64::try_from(count).unwrap_or(i64::MAX).saturating_mul(REVISIONS_FOR_EACH);
         loop {
@@ -113,7 +115,8 @@ impl Source<'_> {
         Ok(low)
     }
 
-    /// At most `count`, of those above a revision and before a place.
+    /// Finds the newest `count` changes between `above` and `before`, exclusive. Returns `None` if more than `keys_max`
+    /// keys have changed since `above`.
     fn newest_changes(
         &self,
         op: &ChangesOp,

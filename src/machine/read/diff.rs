@@ -8,7 +8,7 @@ use crate::machine::stop::Stop;
 use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue};
 use bytes::Bytes;
 
-/// Keys that one call looks at, of those that have changed since: whoever waits beside it has a turn.
+/// The maximum number of changed keys that one call examines, so that other work gets a turn.
 const LOOKS_MAX: usize = 4096;
 
 impl Source<'_> {
@@ -29,7 +29,7 @@ impl Source<'_> {
                 page.next = Some(key.key.clone());
                 break;
             }
-            // The newest version up to the newer revision is what the key was changed to last.
+            // Find the key's last change between the two revisions.
             let Some(last) = key.at(newer).filter(|last| last.main > older) else { continue };
             let [before, after] = [self.state_at(key, key.at(from))?, self.state_at(key, key.at(to))?];
             if says_the_same(before.as_ref(), after.as_ref()) {
@@ -48,7 +48,8 @@ impl Source<'_> {
     }
 }
 
-/// What of the range is shown, from where a page goes on: that is no part of the question whether a key is hidden.
+/// Returns the visible parts of `range` from the page's start on. Where a page starts must not affect which keys are
+/// hidden.
 fn parts(range: &KeyRange, rest: &KeyRange) -> Vec<KeyRange> {
     let from = |part: KeyRange| {
         let start: Bytes = part.start.max(rest.start.clone());

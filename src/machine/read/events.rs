@@ -1,4 +1,4 @@
-//! Events of past revisions, made again from the stored records.
+//! Rebuilds the events of past revisions from the stored records.
 
 use super::{Source, written};
 use crate::machine::state::index::Place;
@@ -10,9 +10,9 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Source<'_> {
-    /// The events of wanted keys from `from` on, of each revision all: about `max_records` of them. Others are
-    /// passed before anything is made of them. Everything from the compacted revision on is still stored,
-    /// superseded or not.
+    /// Returns the events of `wanted` keys from revision `from` on, in whole revisions, for about `max_records`
+    /// records. Other keys are skipped before an event is built. Every record from the compacted revision on is still
+    /// stored, even if it was superseded.
     pub(crate) fn events(
         &self,
         from: Revision,
@@ -53,8 +53,8 @@ impl Source<'_> {
     }
 
     fn past_event(&self, record: Record) -> Result<Event, Stop> {
-        // The state before the compacted revision may be there still or not: it is not told. Before its first
-        // version a key was not there.
+        // The state before the compacted revision may already be trimmed, so it is never reported. A key's first
+        // version has no previous state.
         if record.main <= self.root.numbers.compacted || record.version == 1 {
             return Ok(event_of(record, None));
         }
@@ -65,12 +65,12 @@ impl Source<'_> {
     }
 }
 
-/// What watchers are told of a record, given the version before it.
+/// Builds the watch event for a record, given the version before it.
 pub(crate) fn event(record: &Record, before: Option<Place>) -> Event {
     event_of(record.clone(), before)
 }
 
-/// The same of a record that is not needed any more.
+/// Like `event`, but consumes the record.
 fn event_of(record: Record, before: Option<Place>) -> Event {
     let prev = before.filter(|place| !place.tombstone).map(|place| PrevRef { main: place.main, sub: place.sub });
     match record.kind {

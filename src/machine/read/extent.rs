@@ -1,14 +1,14 @@
-//! How many keys a command concerns, as far as the index tells at once.
+//! Estimates cheaply, from the index, how many keys a command touches.
 
 use super::range::count;
 use crate::machine::state::root::Root;
 use crate::model::{Command, KeyRange, LeaseId, Op, RangeOp, Txn};
 
-/// Of a lease so many keys are counted.
+/// Counting a lease's keys stops at this number.
 const LEASE_KEYS_MAX: usize = 1 << 14;
 
 impl Root {
-    /// About as many as applying it looks at.
+    /// Estimates how many keys applying the command visits.
     pub(in crate::machine) fn extent(&self, command: &Command) -> u64 {
         match command {
             Command::Txn(txn) => self.txn_extent(txn),

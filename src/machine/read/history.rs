@@ -8,7 +8,7 @@ use crate::model::{HistoryItem, HistoryOp, HistoryPage};
 use crate::storage::record::RecordKind;
 
 impl Source<'_> {
-    /// `None` if the key was never seen since compaction.
+    /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
     pub(crate) fn history(&self, op: Authorized<&HistoryOp>) -> Result<Option<HistoryPage>, Stop> {
         let op = op.get();
         let compacted = self.root.numbers.compacted;

@@ -1,7 +1,6 @@
-//! Listings: pages by count and bytes, one level of a hierarchy, either direction.
+//! Key listings: paged by count and bytes, in either direction, and optionally one level of a hierarchy at a time.
 //!
-//! A group of keys below a delimiter is answered as one prefix and then skipped by seeking past it,
-//! however many keys it holds.
+//! The keys below a delimiter are returned as one prefix and then skipped with a seek, however many there are.
 
 use super::Source;
 use super::authority::Authorized;
@@ -43,7 +42,7 @@ impl Source<'_> {
         'seek: loop {
             let range = rest.range.clone();
             let visible = live_in(self.root, &range, direction, revision, newer_than);
-            // Whether a key is hidden is decided by the range asked for, not by where a page resumes.
+            // The requested range decides whether a key is hidden, not the point where a page resumes.
             for live in visible.filter(|live| op.range.shows(&live.key.key)) {
                 if filling.is_full() {
                     filling.page.next = Some(rest.resume(direction));
@@ -62,7 +61,7 @@ impl Source<'_> {
         }
     }
 
-    /// Other orders give one page, with whatever of the range comes first in them.
+    /// Lists in an order other than by key. Such a listing has only a first page.
     fn sorted(&self, filling: &mut Filling<'_>, revision: Revision) -> Result<(), Stop> {
         let op = filling.op;
         let mut found = Vec::new();
@@ -107,10 +106,10 @@ impl Filling<'_> {
     }
 }
 
-/// The part of the range that has not been looked at.
+/// The part of the range that has not been visited yet.
 struct Rest {
     range: KeyRange,
-    /// A key of the range that was passed since.
+    /// The last key returned since `range` was updated.
     passed: Option<Bytes>,
 }
 
@@ -149,7 +148,7 @@ impl Rest {
     }
 }
 
-/// The part of a key up to and with the first delimiter behind the listing's prefix.
+/// Returns the key up to and including the first delimiter after the listing's prefix.
 fn group(delimiter: &Delimiter, key: &Bytes) -> Option<Bytes> {
     if delimiter.bytes.is_empty() {
         return None;

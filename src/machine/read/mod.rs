@@ -1,7 +1,7 @@
-//! Reading a root, by whoever has the right to: ranges, listings, histories, events.
+//! Authorised reads of a root: ranges, listings, histories and events.
 //!
-//! Invariants: an answer depends on logical state only, never on what has been trimmed; every range
-//! goes through `KeyRange::visible_parts`; only `Authorized` requests get here.
+//! Invariants: a reply depends only on logical state, never on what has been trimmed. Every range goes through
+//! `KeyRange::visible_parts`. Only `Authorized` requests get here.
 
 mod accounts;
 pub(super) mod authority;
@@ -35,19 +35,19 @@ use crate::storage::record::Record;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A root, and the records of the batch under way that are not in the block store yet.
+/// The data that a read sees: a root, plus the current batch's records that are not in the block store yet.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) root: &'a Root,
-    /// In rising order of place.
+    /// The current batch's records, ordered by revision and sub-revision.
     pub(crate) pending: &'a [Arc<Record>],
-    /// What the newest state is: within a transaction that has written, the revision it is making.
+    /// The newest revision. Inside a transaction that has written, this is the revision being created.
     pub(crate) newest: Revision,
 }
 
 impl Source<'_> {
-    /// The revision to read at: `asked`, or the newest if that is 0. A transaction's own revision
-    /// can't be asked for by number.
+    /// Returns the revision to read at: `asked`, or the newest if that is 0. A transaction cannot ask for its own
+    /// revision by number.
     pub(crate) fn readable(&self, asked: Revision) -> Result<Revision, Rejection> {
         let Numbers { revision: current, compacted, .. } = self.root.numbers;
         if asked <= 0 {
@@ -71,8 +71,8 @@ impl Source<'_> {
         Ok(record.value.clone())
     }
 
-    /// The record at an indexed place. It cannot be missing: what a root indexes is not removed
-    /// while the root is held.
+    /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the
+    /// root is held.
     pub(crate) fn fetch(&self, place: Place) -> Result<Arc<Record>, Fault> {
         let Place { main, sub, .. } = place;
         if let Ok(at) = self.pending.binary_search_by_key(&(main, sub), |record| record.place()) {
@@ -95,7 +95,7 @@ impl Source<'_> {
     }
 }
 
-/// The newest state of a key, with what it is attached to now.
+/// Returns a key's newest state, with its current lease.
 pub(crate) fn newest(key: &KeyRecord, value: Bytes) -> KeyValue {
     let head = &key.head;
     KeyValue {
@@ -110,13 +110,13 @@ pub(crate) fn newest(key: &KeyRecord, value: Bytes) -> KeyValue {
     }
 }
 
-/// A record as it was written.
+/// Converts a record to a `KeyValue`, as it was written.
 pub(crate) fn key_value(record: &Record, keys_only: bool) -> KeyValue {
     let kv = written(record.clone());
     if keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv }
 }
 
-/// The same of a record that is not needed any more.
+/// Like `key_value`, but consumes the record.
 fn written(record: Record) -> KeyValue {
     KeyValue {
         key: record.key,

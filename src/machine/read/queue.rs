@@ -1,7 +1,8 @@
-//! The keys of a range in the order of their creation, which is how locks, semaphores and elections queue.
+//! The keys of a range in creation order, which is how locks, semaphores and elections queue.
 //!
-//! Invariant: a `QueueOrder` that was moved to a revision equals one that is built anew there. Moving costs only as much
-//! as has changed in between. It is a cache for readers: apply must not know it, and it must not know who may read.
+//! Invariant: a `QueueOrder` that was moved to a revision equals one built from scratch there. Moving costs only as
+//! much as has changed in between. It is a cache for readers: apply must not know it, and it must not know who may
+//! read.
 
 use super::range::{Live, count, live_at, live_in};
 use super::view::View;
@@ -51,7 +52,7 @@ impl QueueOrder {
         Some(self.entries.partition_point(|entry| (entry.token, &entry.key) < (token, key)))
     }
 
-    /// Makes this the order at `revision`, which may be older or newer than the present one.
+    /// Updates the order to `revision`, which may be older or newer than the current one.
     pub(crate) fn move_to(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
         let revision = view.source().readable(revision)?;
         let store = Arc::downgrade(&view.root.values);

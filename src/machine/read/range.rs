@@ -1,4 +1,4 @@
-//! Ranges as etcd knows them: limit, filters, sorting, counts, at any readable revision.
+//! Range reads with etcd's semantics: limit, filters, sorting and counts, at any readable revision.
 
 use super::Source;
 use super::authority::Authorized;
@@ -10,17 +10,17 @@ use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Bytes an entry counts for beside its key and value.
+/// The bytes that an entry counts in addition to its key and value.
 pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 
-/// A key that exists at the revision read, with its version of then.
+/// A key that exists at the revision being read, with its version at that revision.
 #[derive(Clone, Copy)]
 pub(crate) struct Live<'a> {
     pub(crate) key: &'a Arc<KeyRecord>,
     pub(crate) place: Place,
 }
 
-/// The keys of a range that exist at `revision`, in key order or against it.
+/// Returns the keys of a range that exist at `revision`, in ascending or descending order.
 pub(crate) fn live_in<'a>(
     root: &'a Root,
     range: &KeyRange,
@@ -69,7 +69,7 @@ impl Source<'_> {
             if !passes(op, &candidate) {
                 continue;
             }
-            // One more than asked for tells that there is more.
+            // A match beyond the limit means that there are more.
             if op.sort == RangeSort::Key && found.len() == limit {
                 let (kvs, _) = self.finish(&found, op)?;
                 return Ok(RangeReply { kvs, count, more: true });
@@ -83,7 +83,7 @@ impl Source<'_> {
         Ok(RangeReply { kvs, count, more: more || cut })
     }
 
-    /// As the range of this key alone, with one look at the index: what most reads are.
+    /// The fast path for a single key, which most reads are. It takes one index lookup.
     fn single(&self, key: &[u8], op: &RangeOp, revision: Revision) -> Result<RangeReply, Stop> {
         let live = self.root.index.get(key).and_then(|key| live_at(key, revision));
         let mut reply = RangeReply { kvs: Vec::new(), count: u64::from(live.is_some()), more: false };
@@ -95,7 +95,7 @@ impl Source<'_> {
         Ok(reply)
     }
 
-    /// Reads what was found; true if it was cut by its size.
+    /// Reads the values of the keys found. Also returns whether `bytes_max` cut the result short.
     fn finish(&self, found: &[Candidate<'_>], op: &RangeOp) -> Result<(Vec<KeyValue>, bool), Stop> {
         let bytes_max =
             if op.bytes_max == 0 { usize::MAX } else { usize::try_from(op.bytes_max).unwrap_or(usize::MAX) };
@@ -111,7 +111,7 @@ impl Source<'_> {
         Ok((kvs, false))
     }
 
-    /// What sorting and filtering need to know, read from the record only where the index can't tell.
+    /// Collects the fields needed for sorting and filtering. Reads the record only if the index lacks them.
     pub(super) fn candidate<'a>(
         &self,
         live: Live<'a>,
@@ -161,7 +161,7 @@ fn passes(op: &RangeOp, candidate: &Candidate<'_>) -> bool {
         && within(candidate.create, op.min_create_revision, op.max_create_revision)
 }
 
-/// Stable in both orders: ties stay in key order, as in etcd.
+/// Sorts stably in both directions: ties stay in key order, as in etcd.
 pub(super) fn sort(found: &mut [Candidate<'_>], by: RangeSort, order: SortOrder) {
     if by == RangeSort::Key {
         return;

@@ -1,7 +1,7 @@
 //! Decides whether a user other than root has one right.
 //!
-//! Invariants: narrow rights count from feature level 4 on; the right to take claims never ends, changes or displaces
-//! another user's claim. It must not know how the user was authenticated.
+//! Invariants: narrow rights apply from feature level 4 on. The right to take claims never ends, changes or displaces
+//! another user's claim. This module must not know how the user was authenticated.
 
 use crate::machine::state::auth::User;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
@@ -50,7 +50,7 @@ impl Rights<'_> {
         }
         let reads = |range: &KeyRange| root.auth.lets_read(user, range) || self.can_take(range);
         let writes = |range: &KeyRange| root.auth.lets_write(user, range);
-        // Nobody but its owner has a right to a lease without keys.
+        // If a lease has an owner and no keys, only the owner has a right to it.
         let on_lease = |id: LeaseId, may: &dyn Fn(&KeyRange) -> bool| {
             let mut keys = root.attached.keys(id).peekable();
             self.owns_lease(id)
@@ -59,7 +59,7 @@ impl Rights<'_> {
         };
         match need {
             Need::Read(range) => reads(range),
-            // Writing this key raises the revision for good. A rule for `_tenure/` is meant for locks, not for that.
+            // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
             Need::Write(range) if range.start == REVISION_KEY && self.is_level_4() => {
                 writes(range) && root.auth.lets_write_all(user)
             }
@@ -95,7 +95,7 @@ impl Rights<'_> {
         self.root.leases.owner(id).is_some_and(|owner| **owner == *self.name)
     }
 
-    /// The lease of a key that exists, or 0 if it has none.
+    /// Returns a key's lease, 0 if it has no lease, or `None` if the key does not exist.
     fn find_lease(&self, key: &[u8]) -> Option<LeaseId> {
         self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.lease)
     }

@@ -1,8 +1,7 @@
-//! What readers hold: a `Reader` gives `View`s, and a view is one immutable state.
+//! The read API: a `Reader` hands out `View`s, and each view is one immutable state.
 //!
-//! Invariants: a view never changes and never blocks apply; while it is held nothing it can read is
-//! removed from the store, so hold it for one answer, not for a stream. Every read of keys is
-//! authorised here.
+//! Invariants: a view never changes and never blocks apply. While it is held, nothing that it can read is removed from
+//! the store, so hold it for one reply, not for a stream. Every read of keys is authorised here.
 
 use super::authority::{Authorized, Request, Tables};
 use super::{Source, key_value, newest};
@@ -25,12 +24,12 @@ use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
 
-/// Gives the newest state, also after the machine behind it was replaced by an image.
+/// A handle to the newest state. It stays valid when an image replaces the machine.
 #[derive(Clone)]
 pub struct Reader {
     pub(crate) published: Arc<Published>,
     namespace: NamespaceId,
-    /// `None` where the store needs no `Scope`.
+    /// The cluster's state, or `None` if the store needs no `Scope`.
     cluster: Option<Arc<ArcSwap<Cluster>>>,
 }
 
@@ -73,18 +72,18 @@ impl fmt::Debug for View {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stats {
     pub keys: u64,
-    /// Deleted keys whose history is kept included.
+    /// The number of keys in the index, including deleted keys that still have history.
     pub indexed_keys: u64,
     pub leases: u64,
     pub idempotency_records: u64,
-    /// Logical bytes: of current keys; of superseded versions that compaction has not released; of
-    /// all that counts for the quota; and the quota.
+    /// The logical size of current keys. `retained_bytes` covers superseded versions that compaction has not released,
+    /// and `used_bytes` everything that counts against `quota_bytes`.
     pub live_bytes: u64,
     pub retained_bytes: u64,
     pub used_bytes: u64,
     pub quota_bytes: u64,
     pub cached_value_bytes: u64,
-    /// Writes that grow the store are refused.
+    /// Whether writes that grow the store are refused.
     pub is_full: bool,
 }
 
@@ -92,28 +91,28 @@ pub struct Stats {
 pub struct LeaseInfo {
     pub id: LeaseId,
     pub ttl_ms: u64,
-    /// Granted by a put with a TTL, for its key.
+    /// Whether a put with a TTL granted the lease for its key.
     pub implicit: bool,
-    /// What was left at the last checkpoint, if it was not started again since.
+    /// The remaining TTL at the last checkpoint, unless the lease was restarted since.
     pub checkpoint_ms: Option<u64>,
-    /// Another after each grant, logged renewal or new TTL.
+    /// A number that changes with each grant, logged renewal or new TTL.
     pub generation: u64,
     pub label: Option<Arc<LeaseLabel>>,
 }
 
-/// A token that counts.
+/// A valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenInfo {
     pub caller: Caller,
     pub life: TokenLife,
 }
 
-/// By what a use of a token is worth noting; in log time.
+/// The data that decides whether a use of a token is worth recording. Times are in log time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenLife {
-    /// It ends if it is not used.
+    /// A login token, which expires unless it is used.
     Renewed { ttl_ms: u64, ends_ms: u64 },
-    /// It has a name, and its last use is of interest.
+    /// A named token, whose last use is tracked.
     Named { used_ms: Option<u64> },
 }
 
@@ -136,10 +135,10 @@ pub struct UserInfo {
     pub has_password: bool,
 }
 
-/// What a user's password is compared with, and since which revision of users and roles it is that.
+/// A user's password hash, and the auth revision at which it was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credentials {
-    /// `None`: nobody can authenticate as this user by one.
+    /// The password hash. `None` if this user cannot authenticate with a password.
     pub password: Option<PasswordHash>,
     pub since: i64,
 }
@@ -175,7 +174,7 @@ impl View {
         self.tables().authorize(caller, request)
     }
 
-    /// A user of this namespace, as whoever asks.
+    /// Builds the `Caller` for a user of this namespace.
     #[must_use]
     pub fn caller(&self, name: String, auth_revision: i64) -> Caller {
         Caller::user(self.tables().namespace(), name, auth_revision)
@@ -186,20 +185,20 @@ impl View {
         self.root.numbers.revision
     }
 
-    /// Reads below it are refused; 0 if there was no compaction.
+    /// Returns the revision below which reads are refused, or 0 if there has been no compaction.
     #[must_use]
     pub fn compacted_revision(&self) -> Revision {
         self.root.numbers.compacted
     }
 
-    /// Log time of the last applied batch, of whatever namespace.
+    /// Returns the log time of the last applied batch, in any namespace.
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         let cluster = self.scope.as_ref().map_or(0, |scope| scope.cluster.now_ms);
         self.root.numbers.now_ms.max(cluster)
     }
 
-    /// The other namespaces, by name.
+    /// Returns the namespaces other than `default`, ordered by name.
     #[must_use]
     pub fn namespaces(&self) -> Vec<(Arc<str>, NamespaceId)> {
         self.root.namespaces.iter().map(|(name, id)| (Arc::clone(name), id)).collect()
@@ -215,7 +214,7 @@ impl View {
         self.root.namespaces.name_of(id).cloned()
     }
 
-    /// Of which namespace this host name is, if any has one; in lower case.
+    /// Returns the namespace that a host name belongs to. `host` must be in lower case.
     #[must_use]
     pub fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
         let namespaces = &self.root.namespaces;
@@ -227,19 +226,18 @@ impl View {
         self.root.namespaces.has_hosts()
     }
 
-    /// The host names of one of the namespaces.
     #[must_use]
     pub fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
         self.root.namespaces.hosts_of(id).map(|host| host.to_string()).collect()
     }
 
-    /// Whether something was found broken in this namespace, which is only read since.
+    /// Whether a fault has made this namespace read-only.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.root.is_stopped
     }
 
-    /// What this namespace may have.
+    /// Returns this namespace's limits, including its quota.
     #[must_use]
     pub fn limits(&self) -> NamespaceLimits {
         self.root.limited_to()
@@ -255,7 +253,7 @@ impl View {
         self.root.membership.clone()
     }
 
-    /// The longest value that may be written; `None` until a leader has said it.
+    /// Returns the maximum size of a value, or `None` until a leader has set it.
     #[must_use]
     pub fn value_bytes_max(&self) -> Option<u64> {
         self.root.value_bytes_max
@@ -272,10 +270,11 @@ impl View {
         self.root.state_hash()
     }
 
-    /// Whether `caller` may do this; watches ask it for their ranges, and writes before they are proposed.
+    /// Checks whether `caller` may make this request. Watches call it for their ranges, and writes before they are
+    /// proposed.
     ///
     /// # Errors
-    /// `PermissionDenied`, or `Auth` if the caller is nobody.
+    /// `PermissionDenied`, or `Auth` if the caller is not authenticated.
     pub fn allows(&self, caller: &Caller, request: &dyn Request) -> Result<(), Rejection> {
         self.tables().authorize(caller, request).map(drop)
     }
@@ -292,7 +291,7 @@ impl View {
         Ok(self.source().list(self.authorized(caller, op)?)?)
     }
 
-    /// `None` if the key was never seen since compaction.
+    /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
     ///
     /// # Errors
     /// As `range`.
@@ -316,7 +315,7 @@ impl View {
         Ok(self.source().diff(self.authorized(caller, op)?)?)
     }
 
-    /// One key, now (`revision` 0) or as it was.
+    /// Reads one key at `revision`, or at the newest revision if that is 0.
     ///
     /// # Errors
     /// As `range`.
@@ -329,8 +328,8 @@ impl View {
         Ok(Some(self.source().key_value(record, place, false)?))
     }
 
-    /// The events of whole revisions from `from` on, about `max_records` of them, at least one revision
-    /// if there is one. Empty: `from` is above the newest revision.
+    /// Returns about `max_records` events from revision `from` on, in whole revisions and at least one revision. The
+    /// result is empty if `from` is above the newest revision.
     ///
     /// # Errors
     /// As `events_of`.
@@ -339,9 +338,8 @@ impl View {
         Ok(self.source().events(from, max_records, &|_| true)?.revisions)
     }
 
-    /// The events that these ranges show, for the watch hub, which asks for its watchers' rights. There may be
-    /// none in a stretch of history; the page says how far it has looked, which is at least at one revision if
-    /// there is one.
+    /// Returns the events visible in these ranges. It is for the watch hub, which must check its watchers' rights. A
+    /// page may have no events, so it says how far it scanned: at least one revision, if there is one.
     ///
     /// # Errors
     /// `Compacted` if `from` is below the compacted revision; a broken store is a fault.
@@ -350,7 +348,7 @@ impl View {
         Ok(self.source().events(from, max_records, &wanted)?)
     }
 
-    /// The former state that an event refers to, for the watch hub.
+    /// Returns the previous version that an event refers to, for the watch hub.
     ///
     /// # Errors
     /// `Compacted` if the version was removed meanwhile.
@@ -368,7 +366,7 @@ impl View {
             .into())
     }
 
-    /// The newest revision at that log time; for a time before what is kept, the oldest revision that is.
+    /// Returns the newest revision at a log time, or the oldest retained revision if the time is earlier than that.
     ///
     /// # Errors
     /// A fault of the store.
@@ -376,7 +374,7 @@ impl View {
         self.source().revision_at(at_ms)
     }
 
-    /// When a revision was made, in log time; `None` if that was not kept.
+    /// Returns the log time at which a revision was created, or `None` if that time is not stored.
     ///
     /// # Errors
     /// A fault of the store.
@@ -385,19 +383,19 @@ impl View {
         Ok(written.filter(|(main, at_ms)| *main == revision && *at_ms != 0).map(|(_, at_ms)| at_ms))
     }
 
-    /// Whether history goes on after this revision without having it.
+    /// Checks whether the stored history lacks this revision but has later ones.
     pub(crate) fn is_skipped(&self, revision: Revision) -> bool {
         revision > 1 && matches!(self.root.values.store.written_at(revision), Ok(Some((next, _))) if next > revision)
     }
 
-    /// The newest revision that was surely reached at a log time, as coarse as compaction goes by; `None` if history
-    /// does not go back that far.
+    /// Returns the newest revision that was certainly reached by a log time, at the granularity that compaction uses.
+    /// `None` if history does not go back that far.
     #[must_use]
     pub fn surely_reached(&self, at_ms: u64) -> Option<Revision> {
         self.root.timeline.revision_at(at_ms, self.revision())
     }
 
-    /// The oldest revision that history may begin with if it is to have at most so many bytes; `None`: it has.
+    /// Returns the revision to compact to so that history takes at most `retained_bytes`, or `None` if it already fits.
     #[must_use]
     pub fn revision_within(&self, retained_bytes: u64) -> Option<Revision> {
         self.root.timeline.revision_within(retained_bytes, self.revision())
@@ -408,13 +406,13 @@ impl View {
         self.root.leases.get(id).map(|lease| LeaseInfo::of(id, lease))
     }
 
-    /// Whether a caller may see that there is this lease, and what it is called.
+    /// Checks whether a caller may see that this lease exists, and its name.
     #[must_use]
     pub fn shows_lease(&self, caller: &Caller, id: LeaseId) -> bool {
         self.allows(caller, &Need::Session(id)).is_ok()
     }
 
-    /// Who was granted it, if that was a user.
+    /// Returns the user that the lease was granted to, if any.
     #[must_use]
     pub fn lease_owner(&self, id: LeaseId) -> Option<&str> {
         self.root.leases.owner(id).map(|owner| Author::parse(owner).name)
@@ -433,7 +431,7 @@ impl View {
         self.root.attached.keys(id).take(limit).count()
     }
 
-    /// Keys attached to a lease, in order, those that the caller may read.
+    /// Returns the lease's keys that the caller may read, in order.
     #[must_use]
     pub fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
@@ -446,7 +444,7 @@ impl View {
         (self.tables().enabled(), self.root.auth.revision())
     }
 
-    /// Whose token this is, if it has not run out.
+    /// Looks up a login token or a named token. Returns `None` if it is unknown or has expired.
     #[must_use]
     pub fn token(&self, hash: &TokenHash) -> Option<TokenInfo> {
         let now_ms = self.now_ms();
@@ -461,7 +459,7 @@ impl View {
         })
     }
 
-    /// Named tokens, those that have ended, too.
+    /// Lists the named tokens, including expired ones.
     ///
     /// # Errors
     /// As `allows`.
@@ -478,17 +476,17 @@ impl View {
         Ok(UserInfo { name: name.to_owned(), roles, has_password })
     }
 
-    /// When the next token runs out, in log time.
+    /// Returns the log time at which the next login token expires.
     #[must_use]
     pub fn next_token_end_ms(&self) -> Option<u64> {
         self.root.auth.next_end_ms()
     }
 
-    /// What a password is compared with; `None` if there is no such user.
+    /// Returns a user's credentials, or `None` if there is no such user.
     #[must_use]
     pub fn credentials(&self, name: &str) -> Option<Credentials> {
         let User { password, since, .. } = self.root.auth.user(name)?;
-        // An empty hash stands for a password that was given empty.
+        // An empty hash means that the password was set to an empty string.
         Some(Credentials { password: password.clone().filter(|hash| !hash.as_str().is_empty()), since: *since })
     }
 
@@ -533,13 +531,13 @@ impl View {
         Ok(self.root.auth.roles().map(|name| name.to_string()).collect())
     }
 
-    /// Which of somebody's roles gives a right by itself.
+    /// Returns a role of the caller that grants this right by itself.
     #[must_use]
     pub fn role_that_allows(&self, caller: &Caller, need: &Need) -> Option<String> {
         self.find_allowing_role(caller, need)
     }
 
-    /// One that is always there, unless somebody had made one of its name before.
+    /// Returns the built-in role of this name, unless a user-defined role already had the name.
     #[must_use]
     pub fn ready_role(&self, name: &str) -> Option<ReadyRole> {
         self.root.auth.ready_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)

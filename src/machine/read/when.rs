@@ -1,16 +1,17 @@
-//! Which revision there was at a time.
+//! Maps a log time to a revision.
 
 use super::Source;
 use crate::machine::state::numbers::Numbers;
 use crate::model::{Fault, Revision};
 
 impl Source<'_> {
-    /// The newest revision at that log time; for a time before what is kept, the oldest revision that is. What former
-    /// releases wrote has no times of its own: there it may be an older one, by as much as the timeline is coarse.
+    /// Returns the newest revision at a log time, or the oldest retained revision if the time is earlier than that.
+    /// Records from older releases have no timestamps, so for them the result may be too old by the timeline's
+    /// granularity.
     pub(crate) fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         let Numbers { revision: current, compacted, .. } = self.root.numbers;
         let oldest = compacted.max(1);
-        // Whatever is above `high` was written later. Every revision above the compacted one has a record.
+        // Every revision above `high` was written later. Every revision above the compacted one has a record.
         let (mut low, mut high, mut is_dated) = (oldest, current, false);
         while low < high {
             let middle = high - (high - low) / 2;

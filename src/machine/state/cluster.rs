@@ -37,7 +37,8 @@ impl Cluster {
     }
 }
 
-/// A store's place in its cluster. `default` and a lone store need none, because they hold the cluster's state.
+/// A store's namespace id and its cluster's state. `default` and a standalone store need no scope, because they hold
+/// the cluster's state themselves.
 #[derive(Debug, Clone)]
 pub(crate) struct Scope {
     pub(crate) namespace: NamespaceId,

@@ -1,8 +1,8 @@
-//! The state hash: an additive 128-bit hash over what is true now, kept as things come and go.
+//! The state hash: an additive 128-bit hash of the current state, updated incrementally.
 //!
-//! Invariants: it depends on logical state only, never on how batches were cut, on what has been
-//! trimmed, or on whether the state was restored. Every part is hashed with its kind in front and
-//! lengths before what varies, so that no two parts look alike.
+//! Invariants: it depends only on logical state, never on how proposals were batched, what has been trimmed, or whether
+//! the state was restored. Each part is prefixed with its kind, and each variable-length field with its length, so no
+//! two parts have the same encoding.
 
 use crate::model::Stamp;
 use crate::storage::record::Record;
@@ -10,7 +10,7 @@ use twox_hash::XxHash3_128;
 
 const SEED: u64 = 0x7465_6e75_7265_0001;
 
-/// The sum of the hashes of all parts; wraps.
+/// The wrapping sum of the hashes of all parts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Sum(u128);
 
@@ -23,7 +23,7 @@ impl Sum {
         self.0 = self.0.wrapping_sub(part);
     }
 
-    /// The hash of the whole: the sum together with the numbers that stand for themselves.
+    /// Returns the final hash, which combines the sum with the state's scalar values.
     pub(crate) fn finish(self, numbers: &[u64]) -> u128 {
         let mut part = Part::new(Kind::Whole);
         part.bytes.extend_from_slice(&self.0.to_le_bytes());
@@ -34,7 +34,7 @@ impl Sum {
     }
 }
 
-/// What a part is of.
+/// The kind of item that a `Part` encodes.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::machine) enum Kind {
     Whole,
@@ -56,7 +56,7 @@ pub(in crate::machine) enum Kind {
     Login,
 }
 
-/// The bytes of one part. What is in a table is hashed beside it.
+/// The encoding of one hashed item. Each table defines the hash of its own entries.
 pub(in crate::machine) struct Part {
     bytes: Vec<u8>,
 }
@@ -108,7 +108,7 @@ impl Part {
     }
 }
 
-/// Of a current record as stored.
+/// Hashes a key's current record as it is stored.
 pub(crate) fn record(record: &Record) -> u128 {
     let content_type = record.content_type.as_deref().unwrap_or_default().as_bytes();
     // Six numbers, and three lengths.
@@ -123,7 +123,7 @@ pub(crate) fn record(record: &Record) -> u128 {
         .field(content_type)
         .field(&record.key)
         .field(&record.value);
-    // Those without have the hash that they had before there were any.
+    // Records without a stamp keep the hash that they had before stamps existed.
     match &record.stamp {
         Stamp { at_ms: 0, .. } => part.finish(),
         Stamp { at_ms, author } => {

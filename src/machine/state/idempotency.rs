@@ -1,11 +1,12 @@
-//! What became of requests that carried an idempotency key.
+//! The stored outcomes of requests that carried an idempotency key.
 //!
-//! They age by log time, but for what it steps over where a term begins. That may be the error of one wrong clock,
-//! which had the term before begin in the past, as well as time without a leader; and a record that goes early is
-//! a request done twice.
-//! Invariants: `order` lists exactly the records, oldest first; their clock never goes back, so the
-//! oldest are at the front. Records are removed at a fixed rate per proposal, never per batch, so
-//! that members agree however batches were cut.
+//! Records age by log time, excluding its jump at the start of a term. That jump may be time without a leader, but it
+//! may also come from one wrong clock that started the previous term in the past. A record that expires early lets a
+//! request run twice.
+//!
+//! Invariants: `order` lists exactly the records, oldest first. Their clock never goes back, so the oldest are at the
+//! front. Records are removed at a fixed rate per proposal, never per batch, so members agree however proposals were
+//! batched.
 
 use super::hash::{Kind, Part, Sum};
 use crate::model::{Caller, Fault, Idempotency, Rejection, Reply, Revision, codec, limits};
@@ -16,10 +17,10 @@ use std::sync::Arc;
 
 /// Expired records removed per proposal: more than one, so that the table shrinks under load.
 const EXPIRED_PER_PROPOSAL: usize = 8;
-/// What a record counts for in the quota beside its scope and outcome.
+/// The bytes that a record counts against the quota in addition to its scope and outcome.
 const RECORD_OVERHEAD_BYTES: u64 = 128;
 
-/// A key within its caller's scope.
+/// An idempotency key, prefixed with its caller's identity.
 type Scope = Arc<[u8]>;
 
 #[derive(Debug, Clone)]
@@ -35,7 +36,7 @@ pub(crate) struct Table {
 /// How far the records' clock is behind log time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Steps {
-    /// Of the newest batch; 0 if none has been applied.
+    /// The term of the newest batch, or 0 if none has been applied.
     term: u64,
     sum_ms: u64,
 }
@@ -51,13 +52,13 @@ struct Kept {
     sequence: u64,
     fingerprint: [u8; 16],
     revision: Revision,
-    /// By the records' clock.
+    /// When the record was stored, by the records' clock.
     at_ms: u64,
     /// An encoded `Result<Reply, Rejection>`.
     outcome: Arc<[u8]>,
 }
 
-/// A record as an image carries it.
+/// The image format of a record.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Portable {
     scope: Scope,
@@ -77,7 +78,7 @@ impl Portable {
 
 pub(crate) enum Found {
     Nothing,
-    /// What the first request was answered.
+    /// The outcome of the original request.
     Outcome(Result<Reply, Rejection>),
     OtherRequest,
 }
@@ -87,7 +88,6 @@ impl Table {
         Self { records: OrdMap::new(), order: OrdMap::new(), next: 0, bytes: 0, max, steps: Steps::default() }
     }
 
-    /// Scopes, and bytes as the quota counts them.
     pub(crate) fn len(&self) -> usize {
         self.records.len()
     }
@@ -108,7 +108,8 @@ impl Table {
         self.records.len() >= self.max
     }
 
-    /// Of every batch, before its proposals: its term, and by how much it moves log time.
+    /// Excludes the jump in log time from the records' clock if `term` is new. Call it before each batch's proposals,
+    /// with the amount by which the batch advances log time.
     pub(crate) fn pass(&mut self, term: u64, passed_ms: u64, sum: &mut Sum) {
         if term != self.steps.term {
             let step_ms = if mutant::is_active(Mutant::StepsAgeRequests) { 0 } else { passed_ms };
@@ -116,7 +117,8 @@ impl Table {
         }
     }
 
-    /// None before the first batch, and of a build that let records age by log time.
+    /// Returns the clock offset. `None` before the first batch, and in states from builds that aged records by log
+    /// time.
     pub(crate) fn steps(&self) -> Option<Steps> {
         Some(self.steps).filter(|steps| *steps != Steps::default())
     }
@@ -129,7 +131,7 @@ impl Table {
         sum.add(steps.hash());
     }
 
-    /// The records' clock at a log time.
+    /// Converts log time to the records' clock.
     fn clock_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.steps.sum_ms)
     }
@@ -141,7 +143,7 @@ impl Table {
         }
     }
 
-    /// Removes a few of the records that are too old, if there are any.
+    /// Removes a few expired records, if there are any.
     pub(crate) fn expire(&mut self, now_ms: u64, sum: &mut Sum) {
         let clock_ms = self.clock_ms(now_ms);
         for _ in 0..EXPIRED_PER_PROPOSAL {
@@ -163,8 +165,8 @@ impl Table {
         }
     }
 
-    /// Keeps the outcome of a request, in a shorter form if it is large. Outcomes that a retry may
-    /// change (no room) are not kept, and neither is a rejection too large to keep: it had no effect.
+    /// Stores the outcome of a request, in a shorter form if it is large. Skips quota and disk-full errors, because a
+    /// retry may succeed. Also skips a rejection that is too large to store, since it had no effect.
     pub(crate) fn record(
         &mut self,
         caller: &Caller,
@@ -212,14 +214,14 @@ impl Table {
         }
     }
 
-    /// Oldest first.
+    /// Returns the records, oldest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Portable> + '_ {
         self.order.values().filter_map(|scope| {
             self.records.get(scope).map(|kept| Portable { scope: scope.clone(), kept: kept.clone() })
         })
     }
 
-    /// Takes a record from an image; they come oldest first.
+    /// Loads a record from an image. Records must arrive oldest first.
     pub(crate) fn restore(&mut self, Portable { scope, kept }: Portable, sum: &mut Sum) -> Result<(), Fault> {
         if kept.sequence < self.next || self.records.contains_key(&scope) {
             return Err(Fault::corrupt("the image", "idempotency records out of order"));

@@ -1,6 +1,6 @@
-//! The tables of leases and of the keys attached to them, packed for a million of each.
+//! The tables of leases and their attached keys, packed to hold a million of each.
 //!
-//! Invariant: what is packed comes out as it went in.
+//! Invariant: packing is lossless.
 
 use super::hash::{Kind, Part};
 use super::packed::{Packed, Row};
@@ -12,17 +12,17 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Lease {
     pub(crate) ttl_ms: u64,
-    /// What was left when it was checkpointed last, if it was not started again since.
+    /// The remaining TTL at the last checkpoint, unless the lease was restarted since.
     pub(crate) remaining_ms: Option<u64>,
-    /// Which start of a lease, of all there were in this store, was its last.
+    /// The store-wide sequence number of this lease's most recent start.
     pub(crate) generation: u64,
     pub(crate) label: Option<Arc<LeaseLabel>>,
-    /// Granted for one key by a put with a TTL; it ends with its last attachment.
+    /// Whether a put with a TTL granted the lease for one key. Such a lease ends when its last key is detached.
     pub(crate) implicit: bool,
 }
 
 impl Lease {
-    /// What it counts for in the quota.
+    /// Returns the bytes that the lease counts against the quota.
     pub(crate) fn bytes(&self) -> u64 {
         LEASE_BYTES + self.label.as_ref().map_or(0, |label| label_bytes(label))
     }
@@ -34,18 +34,18 @@ pub(crate) fn label_bytes(label: &LeaseLabel) -> u64 {
     u64::try_from(name + metadata).unwrap_or(u64::MAX / 256)
 }
 
-/// What a lease counts for in the quota.
+/// The bytes that a lease counts against the quota, without its label.
 pub(crate) const LEASE_BYTES: u64 = 64;
-/// Above every TTL that validation lets pass.
+/// The flag for implicit leases in `LeaseRow::ttl`. It is above every valid TTL.
 const IMPLICIT: u64 = 1 << 63;
-/// Of a lease that was not checkpointed.
+/// The `remaining_ms` of a lease that has no checkpoint.
 const NOTHING_NOTED: u64 = u64::MAX;
 
 /// A lease in 40 bytes.
 #[derive(Debug, Clone)]
 struct LeaseRow {
     id: LeaseId,
-    /// In ms, below the flag.
+    /// The TTL in ms, with the `IMPLICIT` flag in the top bit.
     ttl: u64,
     remaining_ms: u64,
     generation: u64,
@@ -86,7 +86,8 @@ impl Row for LeaseRow {
     }
 }
 
-/// Whom a lease was granted to: beside the leases, as those granted without authentication have nobody.
+/// The user that a lease was granted to. It is a separate table, because leases granted without authentication have no
+/// owner.
 #[derive(Debug, Clone)]
 struct Owner(LeaseId, Arc<str>);
 
@@ -125,12 +126,12 @@ impl Leases {
         self.rows.get(&id).map(LeaseRow::lease)
     }
 
-    /// In the place of the one with its id, whose owner it keeps.
+    /// Inserts or replaces a lease. A replaced lease keeps its owner.
     pub(crate) fn insert(&mut self, id: LeaseId, lease: Lease) -> Option<Lease> {
         self.rows.insert(LeaseRow::new(id, lease)).map(|row| row.lease())
     }
 
-    /// With its owner.
+    /// Removes a lease and returns it with its owner.
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<(Lease, Option<Arc<str>>)> {
         let lease = self.rows.remove(&id)?.lease();
         Some((lease, self.owners.remove(&id).map(|Owner(_, user)| user)))
@@ -162,12 +163,12 @@ impl Leases {
     }
 }
 
-/// A key on a lease.
+/// A key attached to a lease.
 #[derive(Debug, Clone)]
 struct Attachment(LeaseId, Bytes);
 
 impl Row for Attachment {
-    /// Without a key: before all keys of the lease, which most leases have one of.
+    /// A bound without a key sorts before all keys of the lease. Most leases have only one key.
     type Bound = (LeaseId, Option<Bytes>);
 
     fn bound(&self) -> Self::Bound {
@@ -183,7 +184,7 @@ impl Row for Attachment {
     }
 }
 
-/// Which keys hang on which lease.
+/// The keys attached to each lease.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Attached(Packed<Attachment>);
 
@@ -210,7 +211,6 @@ impl Attached {
     }
 }
 
-/// Of whom a lease was granted to.
 pub(crate) fn owner_hash(id: LeaseId, user: &str) -> u128 {
     Part::new(Kind::Owner).number(id).field(user.as_bytes()).finish()
 }

@@ -1,7 +1,7 @@
-//! What a state of the machine consists of: the index, the tables beside it, its numbers and its hash.
+//! The parts of the machine's state: the index, the other tables, the scalar values and the hash.
 //!
-//! Invariants: each table keeps its own accounts and hashes; cloning any of them is O(1). It must not know
-//! requests, rights, or how a state comes to be.
+//! Invariants: each table maintains its own sizes and hashes, and cloning any of them is O(1). This module must not
+//! know requests, rights, or how a state is produced.
 
 pub(super) mod auth;
 pub(super) mod cluster;

@@ -1,7 +1,7 @@
-//! The table of namespaces: which there are, and by what number.
+//! The table of namespaces: their names, ids and host names.
 //!
-//! Invariants: a number is never given twice; a table in which there never was one has no hash, so that such states are
-//! those of releases without namespaces. It must not know what is in them.
+//! Invariants: an id is never reused. A table that never had a namespace adds nothing to the hash, so such states match
+//! those of releases without namespaces. This module must not know the contents of a namespace.
 
 use super::hash::{Kind, Part, Sum};
 use crate::model::{NamespaceId, Rejection, Revision, failure::TooMany, limits};
@@ -13,18 +13,18 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Namespaces {
     by_name: OrdMap<Arc<str>, NamespaceId>,
-    /// Each in one of them.
+    /// The namespace of each host name. A host name belongs to only one.
     by_host: OrdMap<Arc<str>, NamespaceId>,
     /// The reverse of `by_name` and `by_host`.
     names: OrdMap<NamespaceId, Arc<str>>,
     hosts: OrdMap<NamespaceId, BTreeSet<Arc<str>>>,
-    /// The number that was given last.
+    /// The most recently assigned id.
     last: NamespaceId,
     /// The highest revision of any deleted namespace, or 0. New namespaces start above it.
     revision_floor: Revision,
 }
 
-/// As an image carries it.
+/// The image format of the table.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct PortableNamespaces {
     last: NamespaceId,
@@ -40,7 +40,7 @@ fn hash_of_host(host: &str, id: NamespaceId) -> u128 {
     Part::new(Kind::Namespace).number(id.cast_signed()).field(b"").field(host.as_bytes()).finish()
 }
 
-/// Of the number that was given last.
+/// Hashes the most recently assigned id.
 fn hash_of_given(last: NamespaceId) -> u128 {
     if last == 0 { 0 } else { hash_of("", last) }
 }
@@ -143,14 +143,14 @@ impl Namespaces {
         self.by_name.insert(name, id);
     }
 
-    /// Notes up to where numbers have been given.
+    /// Sets the most recently assigned id.
     fn give(&mut self, last: NamespaceId, sum: &mut Sum) {
         sum.remove(hash_of_given(self.last));
         self.last = last;
         sum.add(hash_of_given(self.last));
     }
 
-    /// None if there never was one.
+    /// Returns the table in its image format, or `None` if no namespace was ever created.
     pub(crate) fn portable(&self) -> Option<PortableNamespaces> {
         let names = || self.iter().map(|(name, id)| (Arc::clone(name), id)).collect();
         let hosts = || self.by_host.iter().map(|(host, id)| (Arc::clone(host), *id)).collect();

@@ -1,14 +1,14 @@
-//! The numbers that stand for themselves in a state, the feature levels, and what counts for the quota.
+//! The state's scalar values, the feature levels, and how sizes count against the quota.
 
 use crate::model::Revision;
 use serde::{Deserialize, Serialize};
 
-/// The commands and formats of this release.
+/// The highest feature level that this release supports.
 pub(crate) const FEATURE_LEVEL_MAX: u32 = FEATURE_LEVEL_0_3;
 /// From this level on every member knows users, roles and tokens.
 pub const AUTH_FEATURE_LEVEL: u32 = 2;
-/// From this level on leases belong to the user they were granted to, values have a limit, and there are named tokens,
-/// ready roles, and changes of users and roles that are made together.
+/// From this level on leases belong to the user they were granted to, values have a size limit, and there are named
+/// tokens, built-in roles, and atomic groups of user and role changes.
 pub const OWNERS_FEATURE_LEVEL: u32 = 3;
 /// The level of release 0.3. ARCHITECTURE.md lists what it changes.
 pub(crate) const FEATURE_LEVEL_0_3: u32 = 4;
@@ -16,7 +16,7 @@ pub(crate) const FEATURE_LEVEL_0_3: u32 = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Numbers {
     pub(crate) revision: Revision,
-    /// 0: never compacted.
+    /// The compacted revision, or 0 if there has been no compaction.
     pub(crate) compacted: Revision,
     pub(crate) now_ms: u64,
     pub(crate) feature_level: u32,
@@ -25,7 +25,7 @@ pub(crate) struct Numbers {
     pub(crate) live_bytes: u64,
 }
 
-/// What every version counts for beside its key, value and content type.
+/// The bytes that every version counts in addition to its key, value and content type.
 const VERSION_OVERHEAD_BYTES: u64 = 64;
 
 pub(crate) fn logical_bytes(key: usize, value: usize, content_type: Option<&str>) -> u64 {

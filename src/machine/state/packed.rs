@@ -1,23 +1,24 @@
-//! An ordered copy-on-write table of small rows, packed tightly: for tables of a million entries.
+//! An ordered copy-on-write table of small rows, packed tightly enough for a million entries.
 //!
-//! Rows lie in runs, each one allocation of exactly its size; a tree finds the run. A node of that tree
-//! keeps room for entries to come, which is why the rows are not in it. Invariants: rows rise within a run
-//! and from run to run; no run is empty or longer than `RUN_MAX`; a run is filed under a bound that is not
-//! above its first row and above every row before it, except that the first run's may be too high; cloning
-//! is O(1), and a change copies one run and the tree's path to it.
+//! Rows are stored in runs, each an allocation of exactly its size, and a tree finds the run. The rows are not in the
+//! tree itself because its nodes reserve spare capacity.
+//!
+//! Invariants: rows ascend within a run and from run to run. No run is empty or longer than `RUN_MAX`. A run is keyed
+//! by a bound that is at most its first row and above every earlier row, except that the first run's bound may be too
+//! high. Cloning is O(1), and a change copies one run and the tree's path to it.
 
 use imbl::OrdMap;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// A change copies a run, so runs are short; each costs about 60 bytes beside its rows.
+/// Runs are short because a change copies a whole run. Each has about 60 bytes of overhead.
 const RUN_MAX: usize = 32;
-/// Shorter ones are joined to a neighbour where that leaves room for growth.
+/// A run shorter than this is merged with a neighbour if the result has room to grow.
 const RUN_MIN: usize = RUN_MAX / 4;
 const JOINED_MAX: usize = RUN_MAX * 3 / 4;
 
 pub(super) trait Row: Clone {
-    /// Says where rows begin.
+    /// A position in the order of rows, used as the key of a run.
     type Bound: Ord + Clone;
 
     /// The bound at exactly this row.
@@ -45,7 +46,7 @@ fn search<T: Row>(run: &[T], bound: &T::Bound) -> Result<usize, usize> {
     run.binary_search_by(|row| row.order(bound))
 }
 
-/// A run with `row` before its item at `at`, or instead of it.
+/// Returns a copy of `run` with `row` inserted at `at`. With `instead`, `row` replaces the item there.
 fn with<T: Row>(run: &[T], at: usize, row: T, instead: bool) -> Arc<[T]> {
     let (left, right) = run.split_at(at);
     left.iter().cloned().chain([row]).chain(right.iter().skip(usize::from(instead)).cloned()).collect()
@@ -65,14 +66,14 @@ impl<T: Row> Packed<T> {
         self.runs.values().flat_map(|run| run.iter())
     }
 
-    /// Rows that are not below `from`.
+    /// Returns the rows at or above `from`.
     pub(super) fn range(&self, from: T::Bound) -> impl Iterator<Item = &T> {
         let first = self.runs.get_prev(&from).map_or_else(|| from.clone(), |(bound, _)| bound.clone());
         let rows = self.runs.range(first..).flat_map(|(_, run)| run.iter());
         rows.skip_while(move |row| row.order(&from) == Ordering::Less)
     }
 
-    /// Answers the row whose place it takes.
+    /// Inserts a row and returns the one that it replaces.
     pub(super) fn insert(&mut self, row: T) -> Option<T> {
         let bound = row.bound();
         let Some((first, run)) = self.runs.get_prev_mut(&bound) else {
@@ -101,7 +102,7 @@ impl<T: Row> Packed<T> {
         }
     }
 
-    /// A row below all others.
+    /// Inserts a row that sorts before all others.
     fn insert_lowest(&mut self, row: T) {
         self.len += 1;
         match self.runs.get_min().cloned() {
@@ -113,7 +114,7 @@ impl<T: Row> Packed<T> {
         }
     }
 
-    /// A full run becomes two. Rows that come in rising order leave full runs behind.
+    /// Splits a full run in two and inserts `row`. Inserts in ascending order leave full runs.
     fn split(&mut self, first: T::Bound, run: &[T], at: usize, row: T) {
         let middle = if at == run.len() { at } else { run.len() / 2 };
         let (left, right) = run.split_at(middle);
@@ -143,7 +144,7 @@ impl<T: Row> Packed<T> {
         Some(old)
     }
 
-    /// Puts a run that has lost a row back, joined to a neighbour if both are short.
+    /// Stores a run that has lost a row, merging it with a neighbour if both are short.
     fn shrunk(&mut self, first: T::Bound, run: Arc<[T]>) {
         if run.len() < RUN_MIN {
             let fits = |(_, other): &(&T::Bound, &Arc<[T]>)| run.len() + other.len() <= JOINED_MAX;

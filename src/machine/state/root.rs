@@ -1,8 +1,8 @@
-//! One immutable state of the machine, and the cell through which readers get the newest.
+//! One immutable state of the machine (a root), and the cell from which readers get the newest one.
 //!
-//! Invariants: cloning a root is O(1), every part of it being shared structure; a published root
-//! never changes; roots are published only between batches. A record may be removed from the block
-//! store only when no root that indexes it is held by anybody (`Published::oldest_trimmed`).
+//! Invariants: cloning a root is O(1), because all its parts are structurally shared. A published root never changes.
+//! Roots are published only between batches. A record may be removed from the block store only when no root that
+//! indexes it is still held (`Published::oldest_trimmed`).
 
 use super::auth::AuthState;
 use super::hash::{Kind, Part, Sum};
@@ -24,36 +24,36 @@ use std::sync::{Arc, Weak};
 pub(crate) struct Root {
     pub(crate) index: Index,
     pub(crate) leases: Leases,
-    /// Of all leases, what they count for in the quota.
+    /// The bytes that all leases count against the quota.
     pub(crate) lease_bytes: u64,
-    /// How often a lease has been started in this store: each gets its own generation.
+    /// The number of lease starts in this store. Each start gets its own generation.
     pub(crate) lease_starts: u64,
-    /// Which keys hang on a lease; the other direction is in each key's `Head`.
+    /// The keys attached to each lease. Each key's `Head` has the reverse mapping.
     pub(crate) attached: Attached,
     pub(crate) idempotency: idempotency::Table,
     pub(crate) timeline: Timeline,
     pub(crate) auth: AuthState,
     pub(crate) numbers: Numbers,
-    /// The longest value that may be written. `None` until a leader has said it.
+    /// The maximum size of a value. `None` until a leader has set it.
     pub(crate) value_bytes_max: Option<u64>,
-    /// How many keys and leases there may be, and how long history is kept.
+    /// The namespace's limits, such as the number of keys and leases and how long history is kept.
     pub(crate) limits: Limits,
-    /// Something was found broken in this namespace: it is only read.
+    /// Whether a fault has made this namespace read-only.
     pub(crate) is_stopped: bool,
-    /// Those beside the default namespace, which this is the state of then.
+    /// The other namespaces. Only the store of `default` has any.
     pub(crate) namespaces: Namespaces,
-    /// What the quota had no room for last. No part of the state: an image has none.
+    /// The last write that the quota refused. It is not part of the replicated state, and images omit it.
     pub(crate) refused: Option<Refused>,
-    /// The sum of the hashes of current records, leases, attachments and idempotency records.
+    /// The sum of the hashes of current records and table entries, such as leases, attachments and idempotency records.
     pub(crate) sum: Sum,
     pub(crate) applied: Option<LogPosition>,
     pub(crate) membership: Option<(Option<LogPosition>, Bytes)>,
-    /// The index holds nothing that compaction to here made unreadable. Differs between members.
+    /// The revision up to which compacted versions have been removed from the index. It differs between members.
     pub(crate) trimmed: Revision,
     pub(crate) values: Arc<Values>,
 }
 
-/// What a namespace may have beside its quota.
+/// A namespace's limits other than its quota.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Limits {
     pub(crate) keys: Option<u64>,
@@ -64,7 +64,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Nothing where nothing is limited: such states have the hash that they had before there were limits.
+    /// Returns 0 if no limit is set, so that the state hash matches releases without limits.
     fn hash(self) -> u128 {
         if self == Self::default() {
             return 0;
@@ -76,7 +76,7 @@ impl Limits {
     }
 }
 
-/// Growth that was refused for the quota.
+/// A write that the quota refused: how many bytes it would have added, and when.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Refused {
     pub(crate) bytes: u64,
@@ -114,7 +114,8 @@ impl Root {
         self.numbers.live_bytes + self.timeline.bytes() + self.idempotency.bytes() + self.lease_bytes
     }
 
-    /// Whether puts are refused for space: nothing fits any more, or what was refused last would not fit now either.
+    /// Checks whether puts are refused for lack of space: the quota is used up, or a recently refused write would still
+    /// not fit.
     pub(crate) fn is_full(&self) -> bool {
         let (used, Numbers { quota_bytes, now_ms, .. }) = (self.used_bytes(), self.numbers);
         let recent = |refused: &Refused| now_ms.saturating_sub(refused.at_ms) < limits::QUOTA_REFUSAL_KEPT_MS;
@@ -137,19 +138,19 @@ impl Root {
         self.is_stopped = is_stopped;
     }
 
-    /// Those of a cluster are no part of one namespace.
+    /// Clears the table of namespaces, which belongs to the cluster and not to a single namespace.
     pub(crate) fn forget_namespaces(&mut self) {
         let namespaces = std::mem::take(&mut self.namespaces);
         self.sum.remove(namespaces.hash());
     }
 
-    /// What this namespace may have.
+    /// Returns this namespace's limits, including its quota.
     pub(crate) fn limited_to(&self) -> NamespaceLimits {
         let Limits { keys, leases, history_ms, requests, watches } = self.limits;
         NamespaceLimits { bytes: self.numbers.quota_bytes, keys, leases, history_ms, requests, watches }
     }
 
-    /// Sets the longest value that may be written.
+    /// Sets the maximum size of a value.
     pub(crate) fn limit_values(&mut self, bytes: Option<u64>) {
         if let Some(old) = self.value_bytes_max {
             self.sum.remove(value_limit_hash(old));
@@ -178,12 +179,12 @@ pub(crate) fn value_limit_hash(bytes: u64) -> u128 {
     Part::new(Kind::ValueLimit).number(bytes.cast_signed()).finish()
 }
 
-/// Where roots are published. Outlives the machine that publishes: readers keep their handle when
-/// the state is replaced by an image.
+/// The cell in which roots are published. It outlives the machine, so readers keep their handle when an image replaces
+/// the state.
 #[derive(Debug)]
 pub(crate) struct Published {
     newest: ArcSwap<Root>,
-    /// Former roots that somebody still held when they were replaced.
+    /// Earlier roots that were still held when they were replaced.
     lingering: Mutex<Vec<Weak<Root>>>,
 }
 
@@ -196,7 +197,7 @@ impl Published {
         self.newest.load_full()
     }
 
-    /// Answers the root that was the newest.
+    /// Publishes `root` and returns the previous one.
     pub(crate) fn publish(&self, root: Root) -> Arc<Root> {
         let old = self.newest.swap(Arc::new(root));
         let mut lingering = self.lingering.lock();
@@ -207,12 +208,12 @@ impl Published {
         old
     }
 
-    /// How far the index of the least trimmed root that can be read from has been trimmed. Roots
-    /// that are equally far index the same versions, but for newer ones.
+    /// Returns the lowest `trimmed` revision among the roots that can still be read. Roots with the same `trimmed`
+    /// index the same versions, apart from newer writes.
     pub(crate) fn oldest_trimmed(&self, values: &Arc<Values>) -> Revision {
         let mut lingering = self.lingering.lock();
         lingering.retain(|root| root.strong_count() > 0);
-        // Roots over another block store, from before an install, are none of this one's readers.
+        // Ignore roots from before an install: they read from a different block store.
         let held = lingering.iter().filter_map(Weak::upgrade).filter(|root| Arc::ptr_eq(&root.values, values));
         held.map(|root| root.trimmed).min().unwrap_or(Revision::MAX).min(self.newest.load().trimmed)
     }

@@ -1,17 +1,17 @@
-//! When history was written, and how many bytes of it compaction could give back.
+//! Tracks when history was written, and how many bytes of it compaction could free.
 //!
-//! Invariants: buckets rise by revision and by time; each covers the revisions from its first up to
-//! the next bucket's first; `bytes` is the sum of all buckets. All of it is replicated state, since
-//! the quota is decided by it: buckets are opened, merged and released by log time and revisions only.
+//! Invariants: buckets ascend by revision and by time. Each covers the revisions from its own first up to the next
+//! bucket's first. `bytes` is the sum over all buckets. The quota depends on the timeline, so it is replicated state:
+//! only log time and revisions decide when buckets are opened, merged and released.
 
 use crate::model::Revision;
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
 
-/// Buckets kept; at the limit neighbours are merged, which makes ages coarser.
+/// The maximum number of buckets. At the limit neighbours are merged, which makes ages coarser.
 const BUCKETS_MAX: usize = 8192;
 const GRAIN_MIN_MS: u64 = 1000;
-/// Bytes that a bucket may have, or a share of all if that is more: history is given back by whole buckets.
+/// The maximum size of a bucket, or `1 / BUCKET_SHARE` of the total if that is more. History is freed in whole buckets.
 const BUCKET_BYTES_MAX: u64 = 4 << 20;
 const BUCKET_SHARE: u64 = 1024;
 
@@ -44,12 +44,13 @@ impl Timeline {
         self.bytes
     }
 
-    /// Whether nothing was ever written, or all of it has been compacted.
+    /// Whether nothing was ever written, or everything has been compacted.
     pub(crate) fn is_empty(&self) -> bool {
         self.buckets.is_empty()
     }
 
-    /// `by_size`: buckets have a largest size, too, as they have from the feature level of owners on.
+    /// Records that `revision` superseded `bytes`. `by_size` also caps the size of a bucket, which applies from
+    /// `OWNERS_FEATURE_LEVEL` on.
     pub(crate) fn add(&mut self, revision: Revision, now_ms: u64, bytes: u64, by_size: bool) {
         self.bytes += bytes;
         let bytes_max = self.bucket_bytes_max(by_size);
@@ -71,7 +72,8 @@ impl Timeline {
         if by_size { BUCKET_BYTES_MAX.max(self.bytes / BUCKET_SHARE) } else { u64::MAX }
     }
 
-    /// However large they are, two neighbours in `BUCKET_SHARE` pairs at most are too large for one: it ends.
+    /// Doubles the time span of a bucket and merges neighbours. At most `BUCKET_SHARE` pairs can be too large to merge,
+    /// so the loop in `add` terminates.
     fn coarsen(&mut self, by_size: bool) {
         let bytes_max = self.bucket_bytes_max(by_size);
         self.grain_ms = self.grain_ms.saturating_mul(2);
@@ -110,7 +112,7 @@ impl Timeline {
         self.buckets.get(at + 1).map_or(current, |next| next.first - 1)
     }
 
-    /// The oldest revision that history may begin with if it is to have at most so many bytes; `None`: it has.
+    /// Returns the revision to compact to so that history takes at most `bytes`, or `None` if it already fits.
     pub(crate) fn revision_within(&self, bytes: u64, current: Revision) -> Option<Revision> {
         let mut left = bytes;
         for (at, bucket) in self.buckets.iter().enumerate().rev() {
@@ -122,7 +124,7 @@ impl Timeline {
         None
     }
 
-    /// A revision that was reached at or before that log time, as new as is known.
+    /// Returns the newest revision known to have been reached by log time `at_ms`.
     pub(crate) fn revision_at(&self, at_ms: u64, current: Revision) -> Option<Revision> {
         let after = match self.buckets.binary_search_by(|bucket| {
             if bucket.first_ms <= at_ms { std::cmp::Ordering::Less } else { std::cmp::Ordering::Greater }
@@ -134,7 +136,7 @@ impl Timeline {
         Some(if bucket.last_ms <= at_ms { self.end_of(at, current) } else { bucket.first })
     }
 
-    /// What a damaged image could violate.
+    /// Checks the invariants that a damaged image could violate.
     pub(crate) fn is_sound(&self) -> bool {
         let rising = self.buckets.iter().zip(self.buckets.iter().skip(1));
         let sum = self.buckets.iter().try_fold(0u64, |sum, bucket| sum.checked_add(bucket.bytes));

@@ -1,9 +1,10 @@
-//! Values in memory, in front of the block store: how many bytes, which go, and the former ones.
+//! The value cache in front of the block store: memory accounting, eviction, and previous values.
 //!
-//! Newest values lie in the index itself (`Slot`), under a byte budget that is kept by a clock hand
-//! that sweeps over the keys. Keys that were superseded are kept a while if watchers have lately asked
-//! for former values. Invariant: all of this is what the block store holds or will hold when the batch
-//! under way has been appended; losing it costs time, never an answer.
+//! Current values are cached in the index itself (`Slot`), under a byte budget enforced by CLOCK eviction. Superseded
+//! versions are kept for a while if watchers have recently asked for previous values.
+//!
+//! Invariant: everything cached is in the block store, or will be once the current batch is appended. Losing it costs
+//! time but never changes a reply.
 
 use super::index::{Direction, Index, KeyRecord, Place};
 use crate::model::{KeyRange, Revision};
@@ -14,15 +15,15 @@ use quick_cache::sync::Cache;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-/// What a superseded key in memory takes beside its name and value.
+/// The memory that a cached superseded version takes in addition to its key and value.
 const FORMER_OVERHEAD_BYTES: u64 = 256;
 const FORMER_BYTES_MAX: u64 = 16 << 20;
-/// Of each namespace beside the default one, of which there may be thousands.
+/// The budget for superseded versions in each namespace other than `default`. There may be thousands of namespaces.
 const FORMER_BYTES_BESIDE: u64 = 64 << 10;
-/// Keys that are superseded before former values count as asked for no more.
+/// Caching of superseded versions stops after this many writes without a request for a previous value.
 const FORMER_UNASKED_MAX: u64 = 100_000;
-/// Keys that the hand passes after one batch, at most: enough that a batch of the largest size is
-/// made up for by values of the smallest.
+/// The maximum number of keys that a sweep visits after one batch. It is enough to offset the largest batch by evicting
+/// the smallest values.
 const SWEEP_KEYS_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone)]
@@ -35,7 +36,7 @@ impl Weighter<(Revision, u32), Arc<KeyRecord>> for ByBytes {
     }
 }
 
-/// The bytes of values that all histories of a member may keep in memory, and do.
+/// The value cache's budget and usage in bytes, shared by all stores of a member.
 #[derive(Debug)]
 struct Room {
     budget: u64,
@@ -47,14 +48,14 @@ struct Room {
 pub(crate) struct Values {
     pub(crate) store: Arc<BlockStore>,
     room: Arc<Room>,
-    /// Keeps no accounts and fills no slots: its keys are another's.
+    /// Whether the keys belong to another store. If so, there is no accounting and no slot is filled.
     is_apart: bool,
-    /// What the slots of the newest index hold.
+    /// The bytes held by the slots of the newest index.
     held: AtomicU64,
     former: Cache<(Revision, u32), Arc<KeyRecord>, ByBytes>,
-    /// Keys that were superseded since somebody asked for a former value.
+    /// The number of versions superseded since a previous value was last requested.
     unasked: AtomicU64,
-    /// Revisions up to here have been through the block store's trim.
+    /// The revision up to which the block store has been trimmed.
     trimmed: AtomicI64,
 }
 
@@ -64,7 +65,7 @@ impl Values {
         Self::sharing(Arc::new(room), store, FORMER_BYTES_MAX)
     }
 
-    /// Of another history, over the same engines.
+    /// Creates the cache for another store that shares this one's storage engines and memory budget.
     pub(crate) fn beside(&self) -> Self {
         Self::sharing(Arc::clone(&self.room), Arc::new(self.store.beside()), FORMER_BYTES_BESIDE)
     }
@@ -83,7 +84,7 @@ impl Values {
         }
     }
 
-    /// For a copy of a state whose keys stay with that.
+    /// Creates a cache without accounting, for a copy of a state whose keys still belong to the original.
     pub(crate) fn apart(store: Arc<BlockStore>) -> Self {
         Self {
             store,
@@ -104,21 +105,21 @@ impl Values {
         self.trimmed.store(upto, Ordering::Relaxed);
     }
 
-    /// The key is in the newest index from now on.
+    /// Starts counting the cached value of a key that enters the newest index.
     pub(crate) fn adopt(&self, key: &KeyRecord) {
         if !self.is_apart {
             self.note(key.slot.count(true));
         }
     }
 
-    /// The key has left the newest index.
+    /// Stops counting the cached value of a key that has left the newest index.
     pub(crate) fn release(&self, key: &KeyRecord) {
         if !self.is_apart {
             self.note(key.slot.count(false));
         }
     }
 
-    /// A value that was read from the store. Its bytes are copied: they must not keep a block alive.
+    /// Caches a value read from the block store. Copies the bytes so that they do not keep a whole block alive.
     pub(crate) fn fill(&self, key: &KeyRecord, value: &Bytes) {
         if !self.is_apart {
             self.note(key.slot.fill(Bytes::copy_from_slice(value)));
@@ -126,14 +127,13 @@ impl Values {
     }
 
     fn note(&self, change: super::index::Change) {
-        // Each slot's share is exact, so the sum can't fall below zero for longer than another
-        // thread takes between two instructions.
+        // Each slot's share is exact, so the sum can be negative only while another thread is between two instructions.
         let added = change.added.wrapping_sub(change.removed);
         self.held.fetch_add(added, Ordering::Relaxed);
         self.room.held.fetch_add(added, Ordering::Relaxed);
     }
 
-    /// Keeps a superseded version at hand, if such are asked for.
+    /// Caches a superseded version if previous values have been requested recently.
     pub(crate) fn keep_former(&self, key: Arc<KeyRecord>) {
         match self.unasked.fetch_add(1, Ordering::Relaxed) {
             unasked if unasked < FORMER_UNASKED_MAX => self.former.insert((key.head.main, key.head.sub), key),
@@ -151,7 +151,8 @@ impl Values {
         self.former.remove(&(place.main, place.sub));
     }
 
-    /// Whoever has filled the room gives way: half of it is shared evenly, so that nobody goes without.
+    /// Checks whether this store can skip eviction. Half of the budget is split evenly between the stores, and a store
+    /// below its share never evicts, so one store cannot starve the others.
     pub(crate) fn has_room(&self) -> bool {
         let Room { budget, held, sharers } = &*self.room;
         sum_of(held) < *budget || self.held_bytes() < *budget / (2 * sharers.load(Ordering::Relaxed).max(1))
@@ -174,14 +175,14 @@ fn sum_of(held: &AtomicU64) -> u64 {
     if held > u64::MAX / 2 { 0 } else { held }
 }
 
-/// The clock hand: where the next sweep begins.
+/// The hand of the CLOCK eviction: the key at which the next sweep starts.
 #[derive(Debug, Default)]
 pub(crate) struct Hand(Bytes);
 
 impl Hand {
-    /// Evicts values until the budget is kept, or for as many keys as one batch may take.
+    /// Evicts values until the cache is within budget, visiting at most `SWEEP_KEYS_MAX` keys.
     pub(crate) fn sweep(&mut self, values: &Values, index: &Index) {
-        // Two turns evict all that can be evicted: the first clears the marks of use, the second takes the values.
+        // Two passes evict everything possible: the first clears the `used` flags, the second drops the values.
         let two_turns = usize::try_from(2 * index.entries()).unwrap_or(usize::MAX);
         let mut left = SWEEP_KEYS_MAX.min(two_turns);
         while left > 0 && !values.has_room() {

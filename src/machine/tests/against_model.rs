@@ -1,5 +1,5 @@
-//! Random proposals against the naive model, with compaction, trims, restores and reads in between;
-//! and the same log applied in different ways.
+//! Compares the machine with the naive model under random proposals, interleaved with compaction, trims, restores and
+//! reads. Also applies the same log in different ways.
 
 use super::generate::{Dice, key, next_ms, proposal, range, range_op};
 use super::model::{Model, ModelEvent, ModelLease, listing};
@@ -19,7 +19,7 @@ use std::hash::{BuildHasher, Hasher};
 
 const ANYBODY: Caller = Caller::Anonymous;
 
-/// Fixed seeds, and some that no run had before; `TENURE_SEED` runs one again.
+/// Returns fixed seeds plus fresh random ones. Set `TENURE_SEED` to rerun a single seed.
 fn seeds(fixed: u64, fresh: u64) -> Vec<u64> {
     if let Ok(seed) = std::env::var("TENURE_SEED") {
         return vec![seed.parse().expect("TENURE_SEED is a number")];
@@ -50,7 +50,7 @@ fn options(dice: &mut Dice) -> Options {
     }
 }
 
-// Two tests, so that they run side by side.
+// Split into two tests so that they run in parallel.
 #[test]
 fn the_machine_agrees_with_the_model() {
     agree_with_the_model(seeds(short_or_long(10, 100), 0));
@@ -71,7 +71,7 @@ fn agree_with_the_model(seeds: Vec<u64>) {
         let mut rig = Rig::with(options);
         let mut applied = 0;
         while applied < 520 {
-            // Two take turns: what counts is whether it is another, and both propose.
+            // Alternate between two terms: only a change of term matters, and the generator proposes in both.
             rig.term = if dice.one_in(8) { 3 - rig.term } else { rig.term };
             rig.now_ms = next_ms(&mut dice, rig.now_ms);
             let proposals: Vec<Proposal> = (0..=dice.below(4)).map(|_| proposal(&mut dice, model.revision)).collect();
@@ -101,7 +101,8 @@ fn agree_with_the_model(seeds: Vec<u64>) {
     assert!(only_read > 0, "no transaction was one that only reads");
 }
 
-/// Answers whether the first of them was a transaction that only reads.
+/// Applies a batch to both machine and model, and compares them. Returns whether the first proposal was a read-only
+/// transaction.
 fn batch(rig: &mut Rig, model: &mut Model, proposals: &[Proposal]) -> bool {
     let before = model.revision;
     let read = read_first(&rig.machine.reader().view(), proposals);
@@ -120,7 +121,7 @@ fn batch(rig: &mut Rig, model: &mut Model, proposals: &[Proposal]) -> bool {
     read.is_some()
 }
 
-/// What a transaction that only reads is told without the log.
+/// Runs the first proposal on a view, without the log, if it is a read-only transaction.
 fn read_first(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejection>> {
     let valid = proposals.first().filter(|proposal| validate(&proposal.command).is_ok());
     let Some(Proposal { caller, idempotency: None, command: Command::Txn(txn) }) = valid else { return None };
@@ -133,7 +134,7 @@ fn read_first(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejec
     read
 }
 
-/// Former states are told of above `prev_above`.
+/// Compares events with the model's. Previous versions are expected only at revisions above `prev_above`.
 fn compare_events(view: &View, model: &Model, events: &[RevisionEvents], from: i64, prev_above: i64) {
     let revisions: Vec<i64> = events.iter().map(|events| events.revision).collect();
     let expected: Vec<i64> = (from..).take(events.len()).collect();
@@ -154,7 +155,7 @@ fn compare_events(view: &View, model: &Model, events: &[RevisionEvents], from: i
     }
 }
 
-/// What some ranges show of all readable history.
+/// Compares all readable events in `targets` with the model's.
 fn some_events(view: &View, model: &Model, targets: &[KeyRange]) {
     let shown = |kv: &KeyValue| targets.iter().any(|target| target.shows(&kv.key));
     let (mut told, mut next) = (Vec::new(), model.compacted);
@@ -268,7 +269,7 @@ fn histories(rig: &Rig, model: &Model, dice: &mut Dice) {
     }
 }
 
-/// Everything: all readable events, leases, sizes, and the hash made anew.
+/// Checks the whole state: all readable events, leases, sizes, and the recomputed hash.
 fn whole_state(rig: &Rig, model: &Model) {
     let view = rig.machine.reader().view();
     assert!(view.events(model.compacted - 1, 10).is_err() || model.compacted == 0);
@@ -336,8 +337,8 @@ fn hash_made_anew(rig: &Rig) {
     assert_eq!(sum, root.sum);
 }
 
-/// One log, applied one proposal at a time and in whole batches, imaged and trimmed at different
-/// points: the same outcomes, the same state.
+/// One log gives the same outcomes and state whether it is applied one proposal at a time or in batches, and wherever
+/// it is restored from an image or trimmed.
 #[test]
 fn how_a_log_is_applied_leaves_no_trace() {
     for seed in seeds(short_or_long(1, 12), short_or_long(1, 4)) {

@@ -1,5 +1,4 @@
-//! Users, roles and tokens in the machine: named cases of etcd's rules, a naive model under random
-//! commands, and what images carry.
+//! Tests users, roles and tokens in the machine: etcd's rules, random commands against a naive model, and images.
 
 use super::support::{Rig, put, put_with, restore};
 use crate::machine::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL, Request, View};
@@ -64,7 +63,8 @@ pub(super) fn user(name: &str) -> Caller {
     Caller::User { name: name.into(), auth_revision: i64::MAX }
 }
 
-/// With root, and ann, who may read `r`, write `w` and both `b`; on.
+/// Creates a rig with authentication enabled and two users: root, and ann, who may read `r`, write `w`, and read and
+/// write `b`.
 pub(super) fn peopled() -> Rig {
     let mut rig = rig();
     for command in [
@@ -117,7 +117,7 @@ fn authentication_needs_a_root_who_then_cannot_go() {
     change(&mut rig, AuthCommand::UserDelete { name: "root".into() }).unwrap();
 }
 
-/// As `peopled`, at the level that has named tokens.
+/// Like `peopled`, but at the feature level that has named tokens.
 fn newest() -> Rig {
     let mut rig = peopled();
     by(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
@@ -250,7 +250,7 @@ fn nobody_and_who_is_void_may_do_nothing_not_even_nothing() {
     assert_eq!(by(&mut rig, &again, nothing()), Err(AuthRefusal::OldRevision.into()), "another ann");
 }
 
-/// Every operation bare, in a transaction, in its else-branch, and nested up to three deep, by who lacks one right.
+/// Tries each operation in either branch of a transaction, nested up to three deep, as a user that lacks one right.
 #[test]
 fn no_operation_is_out_of_sight_wherever_it_stands() {
     let op = |key: &'static str, prev_kv: bool| {
@@ -467,7 +467,7 @@ fn a_backup_brings_its_users_and_nobodys_session() {
     assert_eq!(again.state_hash(), rig.machine.state_hash());
 }
 
-/// What the tables say, as simply as it can be put.
+/// A minimal model of the auth tables.
 #[derive(Debug, Default)]
 struct Naive {
     users: BTreeMap<String, BTreeSet<String>>,
@@ -584,7 +584,7 @@ proptest! {
     }
 }
 
-/// The sum that is kept is the sum of what is there.
+/// The incremental hash equals the hash recomputed from the tables.
 #[test]
 fn what_is_added_and_taken_away_leaves_no_trace_in_the_hash() {
     let mut rig = rig();

@@ -1,4 +1,4 @@
-//! Named cases: what etcd does, and what implementers of it get wrong.
+//! Tests of etcd's semantics, and of cases that other implementations get wrong.
 
 use super::support::*;
 use crate::machine::{self, Machine};
@@ -165,7 +165,7 @@ fn issue_17247_a_rejected_transaction_leaves_nothing_in_the_cache() {
     rig.put("a", "old");
     let lease_missing = put_with("z", "1", LeaseChoice::Attach(99));
     assert!(matches!(rig.ops(vec![put("a", "aborted"), lease_missing]), Err(Rejection::LeaseNotFound(99))));
-    // The next write gets the very place that the aborted one had.
+    // The next write reuses the revision and sub-revision of the aborted one.
     assert_eq!(rig.put("b", "kept"), 3);
     let reply = rig.ops(vec![get("a"), get("b")]).unwrap();
     let value = |at: usize| match &reply.results[at] {
@@ -193,7 +193,8 @@ fn filters_do_not_change_the_count_and_ties_keep_key_order() {
     assert!(!reply.more);
 }
 
-/// Only the leader of the entry's own term has counted; and what was started again since is another lease.
+/// Only the leader of the entry's own term may expire or checkpoint a lease, and a restarted lease counts as a
+/// different one.
 #[test]
 fn what_a_former_leader_proposes_ends_and_shortens_nothing() {
     let mut rig = Rig::new();
@@ -321,7 +322,6 @@ fn a_cursor_does_not_reach_hidden_keys() {
     assert_eq!(found(list("_tenure/z", SortOrder::Descending)), ["_"]);
 }
 
-/// Readers race with writes, compaction and trims, with a cache that holds next to nothing.
 #[test]
 fn a_repeated_request_gets_the_first_answer() {
     let mut rig = Rig::new();
@@ -337,14 +337,14 @@ fn a_repeated_request_gets_the_first_answer() {
     let mut of_other = keyed("k", 2, command(5));
     of_other.caller = Caller::User { name: "ann".into(), auth_revision: 1 };
     assert!(!rig.apply(vec![of_other]).outcomes.remove(0).replayed, "keys are each caller's own");
-    // Ten minutes, by a clock that is a tenth fast.
+    // Ten minutes on a clock that runs 10% fast.
     rig.now_ms += 660_000;
     assert!(rig.apply(vec![keyed("k", 1, command(1))]).outcomes.remove(0).replayed, "old, but kept");
     rig.now_ms += 1;
     assert!(!rig.apply(vec![keyed("k", 1, command(1))]).outcomes.remove(0).replayed, "too old");
 }
 
-/// Where a term begins log time may step over hours: what one wrong clock had it behind, or what passed without a leader.
+/// Log time may jump by hours at the start of a term, because a wrong clock held it back or there was no leader.
 #[test]
 fn what_log_time_steps_over_where_a_term_begins_ages_no_request() {
     let mut rig = Rig::new();

@@ -1,7 +1,7 @@
-//! What things cost; run by hand with optimisation:
+//! Benchmarks. Run them by hand with optimisation:
 //! `cargo test --release --lib machine::tests::cost -- --ignored --nocapture`.
 //!
-//! Times are those that this thread spent on a CPU, so that a busy machine does not spoil them.
+//! Times are this thread's CPU time, so that a busy machine does not distort them.
 #![expect(clippy::print_stdout, reason = "tells what it measured")]
 
 use super::generate::Dice;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 const KEYS: u64 = 1_000_000;
 const BATCH: u64 = 64;
-/// As many as a busy server's batches have.
+/// The size of a busy server's batches.
 const SMALL_BATCH: u64 = 12;
 const FEW_KEYS: u64 = 10_000;
 
@@ -55,7 +55,7 @@ fn key(n: u64) -> Bytes {
     format!("app/{:028x}", u128::from(n.wrapping_mul(0x9e37_79b9_7f4a_7c15))).into_bytes().into()
 }
 
-/// Encoded, as they come from the log.
+/// Returns batches of puts, encoded as they are in the log.
 fn batches(keys: impl Iterator<Item = u64>, fill: u8) -> impl Iterator<Item = Vec<u8>> {
     batches_of(BATCH, keys, fill)
 }
@@ -157,7 +157,7 @@ fn of_a_million_keys() {
     image(&machine, &dir.path().join("b"));
 }
 
-/// Overwrites of few keys, with a reader that looks at each state.
+/// Measures overwrites of a small set of keys.
 #[test]
 #[ignore = "measures; takes a minute"]
 fn of_few_keys() {
@@ -171,7 +171,8 @@ fn of_few_keys() {
     }
 }
 
-/// What others wait for while apply makes ten thousand keys what they were, among a million; and a time is looked up.
+/// Measures how long apply blocks while it reverts up to ten thousand keys out of a million, and the cost of finding
+/// the revision at a time.
 #[test]
 #[ignore = "measures; takes a minute"]
 fn of_a_large_revert() {
@@ -209,7 +210,7 @@ fn of_a_large_revert() {
     println!("revision at a time: {} us", start.elapsed().as_micros() / 1000);
 }
 
-/// Beside their keys, which are there before. The leader's lessor counts 64 bytes more.
+/// Measures the cost of leases on keys that already exist. The leader's lessor takes 64 bytes more per lease.
 #[test]
 #[ignore = "measures; takes a minute"]
 fn of_a_million_leases() {

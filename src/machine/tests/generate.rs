@@ -1,4 +1,4 @@
-//! Random proposals over few keys, so that they meet.
+//! Generates random proposals over a few keys, so that they collide.
 
 use crate::model::{
     Caller, ClaimKind, ClaimName, Command, Compare, CompareOp, CompareTarget, DeleteReason, Fence, Idempotency,
@@ -7,7 +7,7 @@ use crate::model::{
 };
 use bytes::Bytes;
 
-/// SplitMix64: small, and the same everywhere.
+/// A SplitMix64 generator: small, and identical on every platform.
 pub(super) struct Dice(pub(super) u64);
 
 impl Dice {
@@ -19,7 +19,6 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// Below `bound`.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.next() % bound
     }
@@ -219,7 +218,7 @@ fn about_leases(dice: &mut Dice) -> Command {
     };
     let any = if dice.one_in(2) { lease_id(dice) } else { 10 + dice.below(30) as i64 };
     let term = if dice.one_in(5) { 2 } else { 1 };
-    // Which generation a lease has is not known here: some of these are right.
+    // The lease's generation is unknown here, so try many and let some match.
     let first = dice.below(100);
     let starts = (first..first + 50).map(|generation| LeaseStart { id: any, generation });
     match dice.below(10) {
@@ -272,7 +271,7 @@ pub(super) fn proposal(dice: &mut Dice, current: Revision) -> Proposal {
     Proposal { caller, idempotency, command: command(dice, current) }
 }
 
-/// When the next batch is proposed: mostly soon, sometimes past every age, sometimes earlier.
+/// Picks the next batch's time: usually soon, sometimes beyond every age limit, sometimes in the past.
 pub(super) fn next_ms(dice: &mut Dice, now_ms: u64) -> u64 {
     match dice.below(100) {
         0 => now_ms + 700_000,

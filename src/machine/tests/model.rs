@@ -1,5 +1,5 @@
-//! A naive model of the machine: every revision's whole state, in maps, with no thought for cost.
-//! It shares with the machine only the vocabulary, `validate`, and the pieces of which the quota is made.
+//! A naive model of the machine: it keeps every revision's whole state in maps, regardless of cost. It shares only the
+//! data types, `validate` and the components of the quota with the machine.
 
 use crate::machine::validate;
 use crate::model::failure::Holder;
@@ -37,7 +37,7 @@ pub(super) struct State {
     pub(super) leases: BTreeMap<LeaseId, ModelLease>,
     /// How many leases have been started.
     starts: u64,
-    /// The leases that versions were written with, where a TTL changed them later.
+    /// The lease that each version was written with, if a TTL command changed it later.
     written: BTreeMap<(Bytes, Revision), LeaseId>,
 }
 
@@ -76,7 +76,8 @@ impl State {
         KeyValue { lease, ..kv }
     }
 
-    /// A version is shown on the lease it has while it is the newest, then on the one it was written with.
+    /// Returns a version as reads see it: with its current lease while it is the newest, then with the lease it was
+    /// written with.
     fn shown(&self, kv: &KeyValue) -> KeyValue {
         match self.keys.get(&kv.key) {
             Some(newest) if newest.mod_revision == kv.mod_revision => newest.clone(),
@@ -110,11 +111,11 @@ pub(super) struct Model {
     pub(super) events: BTreeMap<Revision, Vec<ModelEvent>>,
     remembered: Vec<Remembered>,
     remembered_max: usize,
-    /// First revision, time and superseded bytes of what was written within a second.
+    /// One bucket per second of writes: its first revision, time and superseded bytes.
     buckets: Vec<(Revision, u64, u64)>,
 }
 
-/// A transaction under way.
+/// A transaction in progress.
 struct Run<'a> {
     before: &'a Keys,
     state: State,
@@ -375,13 +376,13 @@ impl Model {
         Ok(Reply::Ttl { lease, ttl_ms, revision: self.revision })
     }
 
-    /// The keys at a revision that can be read, as they are shown now.
+    /// Returns the keys at a readable revision, as a read would see them now.
     pub(super) fn at(&self, revision: Revision) -> Option<Keys> {
         self.seen_from(&self.state, revision)
     }
 
-    /// A transaction sees the past as its writes so far have left it: a version that it has replaced is
-    /// not the newest any more.
+    /// Returns the keys at a revision as a transaction sees them after its writes so far: a version that it has
+    /// replaced is no longer the newest.
     fn seen_from(&self, state: &State, revision: Revision) -> Option<Keys> {
         if revision <= 0 {
             return Some(state.keys.clone());
@@ -468,7 +469,7 @@ impl Model {
                 }
             };
             if *revision <= self.compacted {
-                // A delete is told of until the next compaction.
+                // A delete is reported until the next compaction.
                 current = Some(item).filter(|item| matches!(item, HistoryItem::Put(..)) || *revision == self.compacted);
             } else {
                 items.push(item);
@@ -501,7 +502,7 @@ fn stamp(reply: &mut TxnReply, revision: Revision) {
 }
 
 impl Run<'_> {
-    /// The operations that run, without the transactions that they are nested in.
+    /// Collects the operations that will run, flattening nested transactions.
     fn path<'t>(&self, model: &Model, txn: &'t Txn, path: &mut Vec<&'t Op>) {
         let succeeded = txn.compares.iter().all(|compare| self.holds(model, compare));
         for op in if succeeded { &txn.success } else { &txn.failure } {
@@ -512,7 +513,7 @@ impl Run<'_> {
         }
     }
 
-    /// What is wrong with any put comes before what is wrong with any read, and both before the rest.
+    /// Checks for errors up front: those of puts come first, then those of reads, and both before any others.
     fn foresee(&self, model: &Model, txn: &Txn) -> Result<(), Rejection> {
         let mut path = Vec::new();
         self.path(model, txn, &mut path);
@@ -564,7 +565,7 @@ impl Run<'_> {
         Ok(TxnReply { succeeded, failed_if, revision: 0, results })
     }
 
-    /// Against the state before the transaction.
+    /// Evaluates a compare against the state before the transaction.
     fn holds(&self, model: &Model, compare: &Compare) -> bool {
         if let CompareTarget::Holder(fence) = &compare.target {
             return model.holds(fence);
@@ -761,7 +762,7 @@ impl Run<'_> {
     }
 }
 
-/// What a whole listing holds: keys and groups, in the order asked for.
+/// Returns the keys and prefix groups of a complete listing, in the requested order.
 pub(super) fn listing<'a>(
     keys: &'a Keys,
     range: &KeyRange,

@@ -1,4 +1,4 @@
-//! Many namespaces in one log: each is what a lone machine is that got its commands only.
+//! Tests many namespaces in one log: each must behave like a standalone machine that got only its commands.
 
 use super::generate::{Dice, next_ms, proposal};
 use super::support::{Rig, check_streaming_agrees, put, single, snapshot_of, store};
@@ -30,7 +30,7 @@ fn gathered(write: impl FnOnce(&mut dyn FnMut(&[u8]) -> Result<(), Fault>) -> Re
     blocks
 }
 
-/// From blocks in memory, and from those in a file, which must come to the same.
+/// Restores machines from blocks in memory and from a file, and checks that both agree.
 fn restored(options: &Options, blocks: &[Bytes]) -> Result<Machines, Fault> {
     let file = snapshot_of(blocks);
     check_streaming_agrees(options, blocks);
@@ -41,12 +41,12 @@ fn restored(options: &Options, blocks: &[Bytes]) -> Result<Machines, Fault> {
     from_file
 }
 
-/// What apply tells, to compare it.
+/// Formats events and lease changes for comparison.
 fn text(events: &[RevisionEvents], leases: &[LeaseChange]) -> String {
     format!("{events:?} {leases:?}")
 }
 
-/// All machines, and each again by itself.
+/// The machines under test, plus a standalone reference machine for each namespace.
 struct World {
     all: Machines,
     default: Machine,
@@ -57,7 +57,7 @@ struct World {
     now_ms: u64,
 }
 
-/// An image of everything, and the machines as they were then, each as an image of its own.
+/// An image of all namespaces, plus an image of each reference machine from the same moment.
 struct Backup {
     all: Vec<Bytes>,
     default: Vec<Bytes>,
@@ -79,7 +79,7 @@ impl World {
         world
     }
 
-    /// A lone machine as a new namespace's begins.
+    /// Creates a standalone machine in the initial state of a new namespace.
     fn fresh(&self, limits: NamespaceLimits) -> Machine {
         let mut machine = Machine::new(store(), &self.options);
         machine.root.numbers.feature_level = 3;
@@ -128,7 +128,7 @@ impl World {
         all
     }
 
-    /// What one namespace alone is to do is done apart every other time.
+    /// Applies an entry. At even indexes, an entry for a single namespace goes through `detach`.
     fn apply_some_way(&mut self, at: LogPosition, batch: &Batch) -> AppliedEntry {
         let away = if at.index.is_multiple_of(2) { self.all.detach(at, batch).unwrap() } else { None };
         let Some(away) = away else { return self.all.apply_entry(at, batch).unwrap() };
@@ -137,7 +137,7 @@ impl World {
         AppliedEntry { outcomes, changes: vec![self.all.take_back(back)], ..AppliedEntry::default() }
     }
 
-    /// Without the lone machines.
+    /// Applies proposals without the reference machines.
     fn apply_to_all(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
@@ -192,7 +192,7 @@ impl World {
         self.all = restored(&self.options, &blocks(&self.all)).unwrap();
     }
 
-    /// A backup takes the place of everything.
+    /// Restores a backup over all namespaces.
     fn succeed(&mut self, backup: &Backup) {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
@@ -214,7 +214,7 @@ impl World {
         }
         let table = self.all.get(0).unwrap().root.namespaces.clone();
         self.default.succeed(load(&backup.default), at, &batch).unwrap();
-        // The numbers are the one thing that a machine alone does not know of.
+        // Namespace ids are the one thing that a standalone machine cannot know.
         let root = &mut self.default.root;
         root.sum.remove(root.namespaces.hash());
         root.sum.add(table.hash());
@@ -227,7 +227,7 @@ fn system(command: Command) -> Proposal {
     Proposal { caller: Caller::System, idempotency: None, command }
 }
 
-/// What concerns the whole cluster is refused inside a namespace.
+/// Checks that a command is valid inside a namespace, where cluster-wide commands are refused.
 fn is_a_namespaces(command: &Command) -> bool {
     crate::machine::validate(&command.clone().within(1)) == crate::machine::validate(command)
 }
@@ -266,7 +266,7 @@ fn each_namespace_is_what_it_would_be_alone() {
                 _ => {
                     let mut proposals = Vec::new();
                     for _ in 0..=dice.below(6) {
-                        // One that has ended, or never was, now and then.
+                        // Occasionally address a namespace that does not exist.
                         let to = if ids.is_empty() || dice.one_in(4) { 0 } else { dice.pick(&ids) };
                         let to = if dice.one_in(40) { 99 } else { to };
                         let revision = world.alone.get(&to).map_or(9, |(_, machine)| machine.root.numbers.revision);
@@ -325,7 +325,7 @@ fn a_namespace_that_is_away_for_several_entries_changes_no_result() {
     }
 }
 
-/// At other times in the one than in the others: nothing may depend on it.
+/// Trims a random namespace, but not its reference machine. No result may depend on trimming.
 fn trim(world: &mut World, dice: &mut Dice) {
     let readers = world.all.readers();
     let id = dice.pick(&readers.ids());
@@ -403,7 +403,7 @@ fn a_host_name_leads_to_one_namespace_as_long_as_it_lasts() {
     world.check();
 }
 
-/// A command of who may do little, and one of who may do all, in one namespace and the other.
+/// Checks which restricted and root callers may write in each namespace.
 #[test]
 fn each_has_its_own_people_and_the_clusters_root_may_be_in_all() {
     use crate::model::AuthCommand::{Disable, Enable, UserAdd, UserGrant};
@@ -495,7 +495,7 @@ fn an_image_with_a_namespace_too_many_or_too_few_is_refused() {
     assert!(restored(&world.options, &whole[..whole.len() - 1]).is_err(), "its end is missing");
 }
 
-/// What breaks in one stays there: it is read as it was before, and goes on from a backup.
+/// A fault stays in its namespace, which keeps serving reads of its previous state and recovers from a backup.
 #[test]
 fn a_broken_namespace_is_only_read_and_the_others_go_on() {
     let mut world = World::new(Options::default());

@@ -1,5 +1,5 @@
-//! What the newest feature level brings: leases belong to whom they were granted, and values have a limit. Below it
-//! everything is decided as the first release decides it.
+//! Tests `OWNERS_FEATURE_LEVEL`: leases belong to the user they were granted to, and values have a size limit. Below
+//! that level, everything is decided as in the first release.
 
 use super::auth::{add_user, by, change, denied, grant, ops, peopled, permit, user, view};
 use super::support::{Rig, delete, put, put_with};
@@ -10,7 +10,7 @@ use crate::model::{
     LeaseLabel, Need, Op, Rejection, Stamp, limits,
 };
 
-/// Ann, who may write below `w` and `b`, and eve, who may below `e`; both below `b`.
+/// Sets up two users: ann may write under `w` and `b`, and eve under `e` and `b`.
 fn two() -> Rig {
     let mut rig = peopled();
     for command in [
@@ -57,7 +57,7 @@ fn a_lease_is_its_owners_and_of_those_who_may_write_all_that_is_on_it() {
     by(&mut rig, &ann, on("b1", 1)).unwrap();
     by(&mut rig, &eve, Command::LeaseRenew { id: 1 }).unwrap();
     by(&mut rig, &eve, on("e1", 1)).unwrap();
-    // What ann may not write hangs on it now, by who had the right to hang it there.
+    // The lease now has a key that ann may not write, attached by a user that was allowed to.
     by(&mut rig, &ann, Command::LeaseRenew { id: 1 }).unwrap();
     by(&mut rig, &ann, on("b2", 1)).unwrap();
     by(&mut rig, &user("root"), on("x1", 1)).unwrap();
@@ -102,7 +102,7 @@ fn owners_are_part_of_the_state_and_of_its_images() {
     let mut restored = rig.restored();
     assert_eq!(restored.machine.state_hash(), with_owner);
     assert_eq!(denied(&by(&mut restored, &user("eve"), ended(1))), Some(&Need::Lease(1)));
-    // A transaction that is taken back leaves no owner behind.
+    // A transaction that is rolled back leaves no owner behind.
     let taken_back = ops(vec![
         put_with("b1", "v", LeaseChoice::Implicit { id: 7, ttl_ms: 9_000 }),
         Op::Add {
@@ -121,7 +121,7 @@ fn owners_are_part_of_the_state_and_of_its_images() {
     assert_eq!(rig.machine.root.leases.owners().count(), 0);
 }
 
-/// When and by whom a key got each of its versions, newest first.
+/// Returns the time and author of each of a key's versions, newest first.
 fn stamps(rig: &Rig, key: &'static str) -> Vec<Stamp> {
     let op = HistoryOp { key: key.into(), limit: 9, before: None, keys_only: true };
     let page = view(rig).history(&user("root"), &op).unwrap().unwrap();
@@ -157,7 +157,7 @@ fn below_the_level_leases_are_nobodys() {
     for command in touching(1) {
         by(&mut rig, &user("eve"), command).unwrap();
     }
-    // One from before it stays so above the level.
+    // A lease granted below the level still has no owner after the level is raised.
     by(&mut rig, &user("ann"), granted(1)).unwrap();
     let mut rig = raised(rig);
     by(&mut rig, &user("eve"), Command::LeaseRenew { id: 1 }).unwrap();
@@ -178,7 +178,7 @@ fn a_value_has_one_limit_however_it_comes_about() {
     assert_eq!(rig.ops(vec![put("k", "0123456789a")]), too_large(11));
     rig.put("k", "0123456789");
     assert_eq!(rig.ops(vec![patch(r#"{"b":1}"#)]), too_large(24));
-    // What was there before the limit may shrink in steps.
+    // A value that predates the limit may shrink in steps.
     rig.ops(vec![patch(r#"{"a":"012345"}"#)]).unwrap();
     rig.ops(vec![patch(r#"{"a":null,"b":1}"#)]).unwrap();
     assert_eq!(rig.ops(vec![patch(r#"{"b":12345}"#)]), too_large(11));

@@ -1,5 +1,5 @@
-//! What was, against a record of every write: instants, differences, changes and reverts, through compaction, trimming,
-//! restarts, and a log time that its leaders would set back.
+//! Compares reads of the past (revision at a time, diffs, changes) and reverts with a record of every write, across
+//! compaction, trimming, restarts, and leaders whose clocks are behind log time.
 
 use super::generate::Dice;
 use super::support::{Rig, propose, put, put_with};
@@ -16,7 +16,7 @@ const KEYS: u64 = 200;
 
 type Versions = BTreeMap<Revision, Option<Bytes>>;
 
-/// Every write there was, and when.
+/// Every write, with its time.
 #[derive(Default)]
 struct Record {
     keys: BTreeMap<Bytes, Versions>,
@@ -70,7 +70,7 @@ impl Run {
 
     fn key(&mut self) -> String {
         let number = self.dice.below(KEYS);
-        // A few change all the time.
+        // Half of the writes go to a few hot keys.
         let number = if self.dice.one_in(2) { number % 5 } else { number };
         format!("{}/{}", ["app", "app/db", "web"][number as usize % 3], number)
     }
@@ -134,7 +134,7 @@ impl Run {
         self.check_changes(&range);
     }
 
-    /// By pages of a few.
+    /// Reads a diff in small pages.
     fn diff(&mut self, range: &KeyRange, from: Revision, to: Revision) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
         let view = self.rig.machine.reader().view();
         let limit = 1 + self.dice.below(40);
@@ -173,12 +173,13 @@ impl Run {
         let below = before.map_or(Revision::MAX, |(revision, _)| revision);
         let kept = self.record.changes.range(self.compacted..below).rev();
         let changes = kept.flat_map(|(revision, keys)| keys.iter().rev().map(|key| (*revision, key.clone())));
-        // At the compacted revision itself what was superseded there is not told.
+        // Versions that were superseded at the compacted revision itself are not reported.
         let wanted: Vec<_> = changes.filter(|(_, key)| range.shows(key)).take(told.len()).collect();
         assert_eq!(told, wanted, "{range:?} before {before:?}");
     }
 
-    /// Makes a range what it was, but for keys on leases, which the record does not know of: those have left.
+    /// Reverts a random range to an earlier revision. The record does not track leases, so leased keys are reverted
+    /// too.
     fn revert(&mut self) {
         let (range, to, seen) = (self.range(), self.readable(), self.current());
         let changes = self.record.diff(&range, seen, to).into_iter();
@@ -249,14 +250,14 @@ fn a_revert_leaves_alone_what_hangs_on_leases_and_is_refused_if_somebody_else_wa
         Command::Revert(Revert { range: KeyRange::prefix("app/"), seen, leased, changes })
     };
     let changes = [("app/a", Some("old"))];
-    // A heartbeat, an end, and one that comes and goes are not in the way; they are if leases count.
+    // Updating, expiring or creating a leased key does not block the revert, unless the revert includes leased keys.
     rig.ops(vec![put_with("app/live", "2", LeaseChoice::Keep), put_with("app/other", "1", lease(8))]).unwrap();
     rig.command(Command::LeaseRevoke { id: 7, reason: DeleteReason::Expired }).unwrap();
     let refused = rig.command(back(&changes, true));
     assert!(matches!(refused, Err(Rejection::ChangedMeanwhile { .. })), "{refused:?}");
     let Ok(Reply::Reverted { written: 1, deleted: 0, revision }) = rig.command(back(&changes, false)) else { panic!() };
     assert_eq!(revision, then + 4);
-    // Now `app/a` itself is not as it was seen.
+    // Now `app/a` itself has changed since `seen`.
     let refused = rig.command(back(&changes, false));
     assert_eq!(refused, Err(Rejection::ChangedMeanwhile { key: "app/a".into(), revision }));
     for wrong in [back(&[("app/b", None), ("app/a", None)], false), back(&[("web", None)], false)] {
@@ -298,7 +299,7 @@ fn what_is_tried_out_leaves_no_trace() {
     assert!(view.try_out(&propose(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
 }
 
-/// Small pages of so many keys come from the stored history, and one large page from the index.
+/// With this many keys, small pages come from the stored history and one large page comes from the index.
 #[test]
 fn small_pages_of_a_long_log_add_up_to_the_whole() {
     let mut rig = Rig::new();

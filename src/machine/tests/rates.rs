@@ -54,7 +54,7 @@ proptest! {
         let mut rig = rig_at(FEATURE_LEVEL_0_3);
         for (rate, cost, pause_ms) in steps {
             rig.now_ms += pause_ms;
-            // A cost of 0 only looks, and tells the wait for one permit.
+            // A cost of 0 takes nothing, and reports the wait for one permit.
             let Err(wait_ms) = take(&mut rig, rate, cost.min(rate.burst)) else { continue };
             rig.now_ms += wait_ms - 1;
             prop_assert_eq!(take(&mut rig, rate, cost.clamp(1, rate.burst)), Err(1));

@@ -1,4 +1,4 @@
-//! What a renewed state keeps and what it drops.
+//! Tests what a restored state keeps and drops when it starts a new history.
 
 use super::support::*;
 use crate::machine::LeasePolicy;

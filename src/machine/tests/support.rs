@@ -1,4 +1,4 @@
-//! A machine over a memory engine, and short ways to say what is asked of it.
+//! Test support: a machine on an in-memory engine, and helpers that build requests.
 
 use crate::machine::image::restore::Restored;
 use crate::machine::{Applied, Machine, Options, Outcome, TrimStep};
@@ -21,7 +21,7 @@ pub(super) fn store() -> Arc<BlockStore> {
     Arc::new(BlockStore::new(Arc::new(MemoryEngine::new()), BlockOptions::new(fatal)).unwrap())
 }
 
-/// A machine, and the log's next index and time.
+/// A machine, with the term, index and time of its log.
 pub(super) struct Rig {
     pub(super) machine: Machine,
     pub(super) term: u64,
@@ -65,7 +65,7 @@ impl Rig {
         self.txn(Txn { success: ops, ..Txn::default() })
     }
 
-    /// Puts, and answers the revision.
+    /// Puts a key and returns the revision.
     pub(super) fn put(&mut self, key: &str, value: &str) -> Revision {
         self.ops(vec![put(key, value)]).unwrap().revision
     }
@@ -92,7 +92,7 @@ impl Rig {
     }
 }
 
-/// The default namespace's, whether or not its table tells of others.
+/// Returns the machine of `default`, whether or not its table lists other namespaces.
 fn first(restored: Restored) -> Machine {
     restored.machines.into_iter().next().unwrap().1
 }
@@ -115,7 +115,7 @@ impl Machine {
         Restored::from(Some(file), store, options, blocks).map(first)
     }
 
-    /// A whole step of trimming. `true`: there is more to do now.
+    /// Runs one complete trim step. Returns true if more work is ready now.
     pub(super) fn trim_step(&mut self, budget: usize) -> Result<bool, Fault> {
         match self.reader().trim(budget)? {
             TrimStep::Index(compacted) => self.trim_index(&compacted).finish(),
@@ -125,7 +125,7 @@ impl Machine {
         Ok(true)
     }
 
-    /// Something is left to remove, perhaps only once readers let go of it.
+    /// Whether anything is left to trim, possibly only after readers release it.
     pub(super) fn trim_pending(&self) -> bool {
         self.values.trimmed() < self.root.numbers.compacted
     }
@@ -141,7 +141,7 @@ pub(super) fn blocks(machine: &Machine) -> Vec<Bytes> {
     blocks
 }
 
-/// From blocks in memory, and from those in a file, which must come to the same.
+/// Restores a machine from blocks in memory and from a file, and checks that both agree.
 pub(super) fn restore(options: &Options, blocks: Vec<Bytes>) -> Result<Machine, Fault> {
     let file = snapshot_of(&blocks);
     check_streaming_agrees(options, &blocks);

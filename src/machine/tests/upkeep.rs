@@ -1,4 +1,4 @@
-//! Named cases: compaction, trims, images, and readers beside them.
+//! Tests of compaction, trimming and images, and of readers that run concurrently with them.
 
 use super::support::*;
 use crate::machine::TrimStep;
@@ -57,9 +57,8 @@ fn compaction_at_a_delete_keeps_later_events_and_their_former_state() {
     assert_eq!(view.record(prev).unwrap().value, "2");
 }
 
-/// A delete at exactly the compacted revision is told until the next compaction, by this member and by
-/// one that was restored from its image, whether or not anything came after it.
-/// (etcd #18089 and #19179 lost it.)
+/// A delete at exactly the compacted revision is reported until the next compaction, by this member and by one restored
+/// from its image, whether or not later writes exist. etcd lost it in #18089 and #19179.
 #[test]
 fn issue_19179_a_delete_at_the_compacted_revision_is_told_until_the_next() {
     for later in [false, true] {
@@ -91,8 +90,8 @@ fn issue_19179_a_delete_at_the_compacted_revision_is_told_until_the_next() {
     }
 }
 
-/// A store whose newest revisions are deletes that have been compacted fell back to an older revision
-/// after a crash, because it took the newest one from its records.
+/// If the newest revisions were compacted deletes, etcd fell back to an older revision after a crash, because it
+/// derived the revision from its records.
 #[test]
 fn issue_17780_the_revision_outlives_the_compaction_of_its_deletes() {
     let mut rig = Rig::new();
@@ -256,7 +255,7 @@ fn an_image_holds_up_trims_until_it_is_dropped() {
     while rig.machine.root.trimmed < 301 {
         rig.machine.trim_step(10).unwrap();
     }
-    // Of the newest root, so that only its pin speaks for it.
+    // The image is of the newest root, so only its pin holds up trimming.
     let image = rig.machine.image();
     rig.trim();
     assert!(rig.machine.trim_pending());
@@ -307,8 +306,8 @@ fn a_damaged_image_is_refused() {
             bytes[bit / 8] ^= 1 << (bit % 8);
             flipped[at] = bytes.into();
             let Ok(machine) = restore(&rig.options, flipped) else { continue };
-            // What the hash does not cover (where in the log it stood, buckets' times) has the
-            // snapshot file's own digest; everything else must be as it was.
+            // The snapshot file's own digest protects what the hash does not cover (log position, bucket times).
+            // Everything else must be unchanged.
             let (a, b) = (machine.reader().view(), rig.machine.reader().view());
             assert_eq!((a.state_hash(), a.stats().keys), (b.state_hash(), b.stats().keys), "block {at}, bit {bit}");
         }

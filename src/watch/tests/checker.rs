@@ -1,6 +1,6 @@
-//! A seeded checker: random writers, compactions, snapshot installs, slow readers, resumes and future
-//! starts, groups with and without room, each stream compared with the full list of events. Plus the same rules under
-//! real threads.
+//! A seeded checker that compares each stream with the full list of events. It mixes random writes, compactions,
+//! snapshot installs, slow readers, resumes, future starts, and groups with and without room. A second test checks the
+//! same rules with real threads.
 
 use super::*;
 use crate::test_settings::short_or_long;
@@ -10,16 +10,16 @@ const KEYS: [&str; 7] = ["a", "a/1", "a/2", "b", "c", "_tenure/locks/x", "_tenur
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Which keys, and whether each is put or deleted; published or (`false`) only applied and then reset.
+    /// Writes and publishes one transaction: each key's position in `KEYS`, and whether it is put or deleted.
     Write(Vec<(usize, bool)>),
     Install(usize),
     Match,
-    /// Compacts this share (of 8) of the history.
+    /// Compacts this many eighths of the history.
     Compact(i64),
     /// Opens a stream at an offset from the newest revision, in the group or by itself.
     Open(Vec<usize>, Option<i64>, bool),
     Read(prop::sample::Index, usize),
-    /// Reads what the group has at hand, with room for so many answers.
+    /// Reads the group, with room for this many responses.
     ReadGroup(usize),
     Progress(prop::sample::Index),
     Drop(prop::sample::Index),
@@ -50,13 +50,13 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// One stream and what it must say next.
+/// One stream, and what it is expected to deliver next.
 struct Stream {
     watcher: Watcher,
-    /// In the group, if it is in one.
+    /// The stream's tag id, if it is in the group.
     id: Option<i64>,
     targets: Vec<KeyRange>,
-    /// Everything wanted up to here was delivered.
+    /// The revision up to which all matching events were delivered.
     position: Revision,
 }
 
@@ -123,7 +123,7 @@ impl Stream {
     }
 }
 
-/// Has the group hand out what it has, as long as there is room; how many answers it gave.
+/// Delivers the group's ready events while there is room. Returns the number of responses.
 fn read_group(store: &Store, group: &Group, streams: &mut [Stream], mut room: usize) -> usize {
     let mut answers = 0;
     group.read(|Handed { tag, targets, revisions }| {
@@ -140,14 +140,15 @@ fn read_group(store: &Store, group: &Group, streams: &mut [Stream], mut room: us
     answers
 }
 
-/// Reads until this stream has got on, or is to be silent. How many answers the group gave meanwhile.
+/// Reads until this stream advances, or checks that it is silent. Returns the number of responses that the group gave
+/// meanwhile.
 async fn read(store: &Store, group: &Group, streams: &mut [Stream], pick: usize) -> usize {
     let mut answers = 0;
     let before = streams[pick].position;
     if streams[pick].expected(store).is_none() {
         streams[pick].watcher.request_progress();
         if before > store.revision() {
-            // Of others it may have heard.
+            // The group may have events for other streams.
             answers += read_group(store, group, streams, usize::MAX);
             assert!(is_silent(&mut streams[pick].watcher).await, "a future start must be silent");
             return answers;
@@ -226,7 +227,7 @@ async fn run(steps: Vec<Step>) {
             Step::Read(..) | Step::Progress(_) | Step::Drop(_) => {}
         }
     }
-    // Everybody catches up with the store and then says so.
+    // Every stream catches up with the store and reports its progress.
     store.hub.match_all();
     for pick in 0..streams.len() {
         while streams[pick].position < store.revision() {
@@ -253,7 +254,7 @@ proptest! {
     }
 }
 
-/// Real threads: a writer at full speed and readers that keep changing between live and catch-up.
+/// Uses real threads: a writer at full speed, and readers that keep switching between live events and catch-up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_between_threads() {
     const WRITES: usize = 6_000;
@@ -270,7 +271,7 @@ async fn nothing_is_lost_between_threads() {
             let mut seen = Vec::new();
             let last = 1 + i64::try_from(WRITES).expect("small");
             while watcher.progress().is_none_or(|revision| revision < last) {
-                // Dropped and asked again now and then, as a stream that also sends bookmarks does.
+                // Sometimes cancel `next` and call it again, like a stream that also sends bookmarks.
                 let patience = Duration::from_micros(if reader % 3 == 0 { 50 } else { 2_000 });
                 match tokio::time::timeout(patience, watcher.next()).await {
                     Ok(WatchItem::Events(events)) => seen.push((events.revision, events.events.len())),

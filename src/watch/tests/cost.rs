@@ -1,4 +1,4 @@
-//! What matching costs, counted in steps, not in time.
+//! The cost of matching, counted in steps rather than time.
 
 use super::super::index::{Index, parts_of};
 use super::*;
@@ -37,8 +37,8 @@ fn watchers_of_one_prefix_are_one_node() {
     assert_eq!(index.matching(b"a/x", |_| ()), 2 + 10_000);
 }
 
-/// However many watch: the publisher touches the ring alone, and a reader that has not looked since
-/// the last event is not told twice.
+/// However many watchers there are, the publisher touches only the ring, and a reader that has not read since the last
+/// event is not woken twice.
 #[tokio::test]
 async fn publishing_does_not_depend_on_watchers_and_waking_is_once() {
     let store = Store::new(HubOptions { streams: 10_000, ..HubOptions::default() });
@@ -53,8 +53,7 @@ async fn publishing_does_not_depend_on_watchers_and_waking_is_once() {
     }
 }
 
-/// Thousands of streams, most of which never look: each holds its place and nothing else, and whoever
-/// looks at last gets everything that it follows.
+/// Thousands of mostly idle streams each hold only their position, and get all their events when they finally read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thousands_of_streams_cost_their_places_alone() {
     const STREAMS: usize = 4_000;
@@ -71,7 +70,7 @@ async fn thousands_of_streams_cost_their_places_alone() {
         }
     }
     let revision = store.revision();
-    // Watched keys were written so long ago that the ring has forgotten the first.
+    // The first writes to the watched keys have already dropped out of the ring.
     let lag = store.hub.lag();
     assert!(lag.slowest_revisions <= u64::try_from(revision).unwrap() && lag.catching_up == 0, "{lag:?}");
     for (at, stream) in streams.iter_mut().enumerate() {
@@ -88,7 +87,7 @@ async fn thousands_of_streams_cost_their_places_alone() {
     assert_eq!(store.hub.lag(), Lag::default());
 }
 
-/// What is read from history is cut to a stream's bound; the rest is read when it is due.
+/// A history read is truncated to the stream's byte limit, and the rest is read later.
 #[tokio::test]
 async fn a_stream_holds_no_more_of_history_than_its_bound() {
     let store = Store::new(tiny());
@@ -112,7 +111,7 @@ async fn a_stream_holds_no_more_of_history_than_its_bound() {
     assert_eq!(lag.slowest_revisions, 0, "{lag:?}");
 }
 
-/// What a stream's bound has no room for is read again: that must stay the exception.
+/// Events beyond a stream's byte limit are read twice, which must remain rare.
 #[tokio::test]
 async fn an_event_is_read_from_history_once_however_many_there_are() {
     for events in [2_000, 20_000] {

@@ -1,8 +1,8 @@
-//! Each bug of etcd's table of watch bugs that the hub alone could have, by its number there. Those
-//! of the machine are in its own tests: #17247 (a transaction's values in a cache), #17780 (the revision
-//! falls back), #18667 (reading a compacted revision inside a transaction), #19179 (a delete at the
-//! compacted revision). What takes more than one member is in `tests/it/etcd_bugs.rs` (#15220, #15271 and #20221 once
-//! more) and `tests/chaos/etcd_issues.rs` (#20418, a stale read after a change of leader).
+//! Regression tests for the bugs in etcd's table of watch bugs that the hub alone could have, named by etcd's issue
+//! number. The machine's tests cover #17247 (a transaction's values in a cache), #17780 (the revision goes back),
+//! #18667 (reading a compacted revision inside a transaction) and #19179 (a delete at the compacted revision). Bugs
+//! that need several members are in `tests/it/etcd_bugs.rs` (#15220, #15271 and #20221 again) and
+//! `tests/chaos/etcd_issues.rs` (#20418, a stale read after a leader change).
 
 use super::*;
 
@@ -22,8 +22,8 @@ async fn issue_15220_future_revision_gets_no_old_events_or_progress() {
     assert!(matches!(must(&mut watcher).await, WatchItem::Events(events) if events.revision == 101));
 }
 
-/// A watch on a future revision got notifications below its start, and then old events, when it was
-/// served by way of catching up: from a ring that had moved on, or after a snapshot was installed.
+/// A watch on a future revision got notifications below its start, and then old events, when it had to catch up: after
+/// the ring had moved on, or after a snapshot was installed.
 #[tokio::test]
 async fn issue_20221_a_future_start_is_kept_through_catching_up() {
     for installed in [false, true] {
@@ -38,7 +38,7 @@ async fn issue_20221_a_future_start_is_kept_through_catching_up() {
         }
         store.hub.match_all();
         assert!(is_silent(&mut watcher).await && watcher.progress().is_none());
-        // Far more than the ring holds, and the reader has not looked.
+        // Write far more than the ring holds while the reader is idle.
         for _ in 0..80 {
             if installed {
                 store.apply(&[("a", true)]);
@@ -130,8 +130,8 @@ async fn issue_17529_a_starved_stream_loses_nothing() {
     }
 }
 
-/// A delete at exactly the compacted revision was lost without a word, to a watch that starts there:
-/// it must come, and once a compaction has passed it, it is an explicit gap.
+/// A watch that started at the compacted revision silently lost a delete at that revision. The delete must be
+/// delivered, or reported as a gap once a later compaction has passed it.
 #[tokio::test]
 async fn issue_18089_a_compaction_on_a_delete_is_delivered_or_said() {
     let store = Store::new(tiny());
@@ -158,7 +158,7 @@ async fn issue_17247_changing_between_live_and_catch_up_repeats_nothing() {
     let mut expected = 2;
     for round in 0..200_usize {
         store.put("a");
-        // Matched late, at once, or after the reader took it already.
+        // Matching happens late, immediately, or after the reader has already taken the event.
         if round % 5 != 0 {
             store.hub.match_all();
         }

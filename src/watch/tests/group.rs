@@ -1,9 +1,9 @@
-//! Watchers for which a group reads: when it does, and when it sends them back on their own way.
+//! Tests when a group reads for its watchers, and when it makes them read by themselves.
 
 use super::*;
 use futures_util::FutureExt as _;
 
-/// What the group has at hand, by the ids of those it is for, if there is room for them.
+/// Reads the group, accepting at most `room` members. Returns each one's tag id and revisions.
 fn at_hand(group: &Group, room: usize) -> Vec<(i64, Vec<Revision>)> {
     let mut handed = Vec::new();
     group.read(|Handed { tag, revisions, .. }| {
@@ -47,7 +47,7 @@ async fn who_is_up_with_the_hub_is_read_for() {
     assert_eq!(at_hand(&group, 9), [(0, vec![revision]), (1, vec![revision])]);
 }
 
-/// One with things still to hand out joins once it has done so.
+/// A watcher that still has events to deliver joins once it has delivered them.
 #[tokio::test]
 async fn who_catches_up_joins_afterwards() {
     let store = Store::new(tiny());
@@ -66,7 +66,7 @@ async fn who_catches_up_joins_afterwards() {
     assert_eq!(at_hand(&group, 9), [(7, vec![42])]);
 }
 
-/// Whoever was not given room reads on by itself, and joins again.
+/// A watcher whose events were refused for lack of room reads them by itself, then rejoins.
 #[tokio::test]
 async fn without_room_a_watcher_takes_it_from_there_itself() {
     let store = roomy();
@@ -90,7 +90,7 @@ async fn without_room_a_watcher_takes_it_from_there_itself() {
     assert_eq!(at_hand(&group, 9), [(1, vec![four]), (2, vec![four])]);
 }
 
-/// Nobody read while the ring moved on, or a snapshot was installed: each reads history by itself.
+/// If the ring moved on unread, or a snapshot was installed, each watcher reads history by itself.
 #[tokio::test]
 async fn what_the_ring_has_lost_each_reads_from_history() {
     let store = Store::new(tiny());
@@ -116,7 +116,7 @@ async fn what_the_ring_has_lost_each_reads_from_history() {
     assert_eq!(keys_at(&mut watcher, 42).await, ["a"]);
 }
 
-/// Of more than is read at once the reader hears again, also if nothing is written any more.
+/// If more is waiting than one read takes, the reader is woken again even without new writes.
 #[tokio::test]
 async fn of_what_is_left_the_group_is_heard_again() {
     let store = Store::new(tiny());
@@ -136,14 +136,14 @@ async fn of_what_is_left_the_group_is_heard_again() {
     assert_eq!(store.hub.lag().slowest_revisions, 0);
 }
 
-/// Others hear of it, it does not: its start is still to come.
+/// A member with a future start gets none of the earlier events that other members get.
 #[tokio::test]
 async fn a_start_in_the_future_is_kept_in_a_group() {
     let store = roomy();
     let group = store.hub.group();
     let mut now = joined(&store, &group, 1, "a", None);
     let mut later = joined(&store, &group, 2, "a", Some(4));
-    // In this order: who begins later does not keep others out.
+    // The order matters: a watcher with a later start must not keep others out of the group.
     assert!(is_silent(&mut later).await && is_silent(&mut now).await);
     store.put("a");
     store.put("a");
@@ -161,7 +161,7 @@ async fn a_start_in_the_future_is_kept_in_a_group() {
     assert_eq!(at_hand(&group, 9), [(1, vec![5]), (2, vec![5])]);
 }
 
-/// The word came between the last look at the ring and joining.
+/// The hint arrives between the watcher's last read of the ring and its attempt to join.
 #[tokio::test]
 async fn who_was_left_word_for_meanwhile_does_not_join() {
     let store = roomy();
@@ -174,7 +174,7 @@ async fn who_was_left_word_for_meanwhile_does_not_join() {
     assert_eq!(must_events(&mut watcher).await.revision, revision);
 }
 
-/// The group has passed what is not matched yet, and would not come back to it.
+/// The group has already read past a revision that is not matched yet, and would not return to it.
 #[tokio::test]
 async fn who_is_not_as_far_as_the_group_does_not_join() {
     let store = roomy();
@@ -210,7 +210,7 @@ async fn a_nudge_reaches_who_is_read_for() {
     assert_eq!(at_hand(&group, 9), [(1, vec![2])]);
 }
 
-/// Real threads: a writer in bursts that grow beyond the ring, and groups whose readers have no room now and then.
+/// Uses real threads: a writer whose bursts outgrow the ring, and groups whose readers sometimes have no room.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_between_a_group_and_its_watchers() {
     const WRITES: i64 = 6_000;

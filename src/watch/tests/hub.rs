@@ -1,4 +1,4 @@
-//! One behaviour per test.
+//! Tests of the hub, one behaviour each.
 
 use super::*;
 use crate::model::{Failure, Rejection, Stamp, Why};
@@ -133,7 +133,7 @@ async fn a_quiet_watcher_needs_no_history_however_much_others_write() {
     assert_eq!(store.metrics.watch_catchups.get(), 0);
 }
 
-/// Whoever lags among others' writes learns how far history was looked at, also where nothing was for it.
+/// A watcher that lags among writes to other keys advances as far as history was scanned, even where nothing matched.
 #[tokio::test]
 async fn a_lagging_watcher_passes_what_others_wrote() {
     let store = Store::new(tiny());
@@ -154,7 +154,7 @@ async fn a_lagging_watcher_passes_what_others_wrote() {
     assert!((20..45).contains(&reads), "{reads} reads of history, each passes {} others", store.past.passed_max);
     lagging.request_progress();
     assert!(matches!(must(&mut lagging).await, WatchItem::Progress(205)));
-    // All of it was others': nothing is said, and the place moves on all the same.
+    // Nothing matches this watcher: it gets no events, but its position still advances.
     let mut nothing = store.watch(&[KeyRange::key("b")], Some(1));
     nothing.request_progress();
     loop {
@@ -234,7 +234,7 @@ async fn a_start_in_the_future_waits_in_silence() {
     assert_eq!(keys_at(&mut watcher, 5).await, ["a"]);
 }
 
-/// Also if nothing that it wants ever happens, and whether a group reads for it or not.
+/// This holds even if no event ever matches, with or without a group.
 #[tokio::test]
 async fn who_was_asked_before_its_start_says_how_far_it_is_when_that_has_come() {
     let store = roomy();
@@ -336,7 +336,7 @@ async fn a_nudge_is_heard_while_history_is_read() {
     }
     let mut watcher = store.watch(&[KeyRange::key("a")], Some(1));
     {
-        // The read waits for it.
+        // Holding this lock blocks the history read.
         let _held = store.past.revisions.lock();
         let mut next = pin!(watcher.next());
         let mut cx = Context::from_waker(Waker::noop());
@@ -357,7 +357,7 @@ async fn a_dropped_next_loses_nothing() {
     }
     let mut watcher = store.watch(&[KeyRange::key("a")], Some(1));
     {
-        // The read waits for it.
+        // Holding this lock blocks the history read.
         let _held = store.past.revisions.lock();
         assert!(watcher.next().now_or_never().is_none(), "history is read elsewhere");
         assert!(watcher.is_reading());

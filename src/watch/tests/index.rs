@@ -1,4 +1,4 @@
-//! The index against a plain scan.
+//! Compares the index with a linear scan.
 
 use super::super::index::{Index, Parts, parts_of};
 use super::*;

@@ -1,4 +1,4 @@
-//! The hub against a store of plain vectors whose history is as hostile as the contract allows.
+//! Tests the hub against a store made of plain vectors, whose history is as hostile as the `History` contract allows.
 
 mod checker;
 mod cost;
@@ -17,15 +17,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Revision 1 is the empty store. Below the compacted revision history has holes on purpose.
+/// A fake history. Revision 1 is the empty store. It has deliberate gaps below the compacted revision.
 #[derive(Debug)]
 struct Past {
     revisions: Mutex<Vec<RevisionEvents>>,
     state: Mutex<(Revision, Revision)>,
     reads: AtomicUsize,
-    /// Events that were read.
+    /// The number of events that reads have returned.
     told: AtomicUsize,
-    /// Events of others that one read passes.
+    /// The number of non-matching events after which a read stops.
     passed_max: usize,
 }
 
@@ -93,7 +93,7 @@ impl Store {
         Self { past, hub, tasks, metrics }
     }
 
-    /// Applies one transaction: it can be read first, then it is published.
+    /// Applies one transaction: makes it readable first, then publishes it.
     fn write(&self, events: &[(&str, bool)]) -> Revision {
         let events = self.apply(events);
         self.hub.publish(std::slice::from_ref(&events));
@@ -149,7 +149,7 @@ fn event(revision: Revision, key: &str, put: bool) -> Event {
     Event { kind, kv, prev: None }
 }
 
-/// The next item, which must come.
+/// Waits for the next item, and panics on a timeout.
 async fn must(watcher: &mut Watcher) -> WatchItem {
     tokio::time::timeout(Duration::from_secs(10), watcher.next()).await.expect("the item comes")
 }
@@ -161,14 +161,14 @@ async fn must_events(watcher: &mut Watcher) -> RevisionEvents {
     }
 }
 
-/// Keys of the next revision, which must be `revision`.
+/// Returns the keys of the next revision, and checks that it is `revision`.
 async fn keys_at(watcher: &mut Watcher, revision: Revision) -> Vec<String> {
     let events = must_events(watcher).await;
     assert_eq!(events.revision, revision);
     events.events.iter().map(|event| String::from_utf8_lossy(&event.kv.key).into_owned()).collect()
 }
 
-/// Polls once: true if there is nothing for now.
+/// Polls once, and returns true if no item is ready.
 async fn is_silent(watcher: &mut Watcher) -> bool {
     futures_util::future::poll_immediate(watcher.next()).await.is_none()
 }

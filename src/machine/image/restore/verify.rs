@@ -25,7 +25,7 @@ const DIGEST_BYTES: usize = 56;
 /// How many digests a pile keeps in memory before it writes them to the `Spill`. Tests use 1 to cover that path.
 const BUFFERED: usize = if cfg!(test) { 1 } else { 256 };
 
-/// Temporary room outside of memory.
+/// Temporary storage outside of memory.
 pub(crate) trait Spill {
     fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()>;
     /// Returns what was appended, and empties the pile.
@@ -73,15 +73,15 @@ impl Restored {
     }
 }
 
-/// What one block of the image says about one key.
+/// A summary of one key's versions in one block of the image.
 struct Digest {
     key_hash: u128,
     /// The revisions of the key's oldest and newest version in that block.
     first: Revision,
     last: Revision,
-    /// Of the newest version.
+    /// The hash of the newest version.
     hash: u128,
-    /// 0 if the key is deleted.
+    /// The key's logical size, or 0 if it is deleted.
     live_bytes: u64,
 }
 
@@ -133,7 +133,7 @@ struct Pile {
 struct Piles<'a> {
     spill: &'a mut dyn Spill,
     piles: Vec<Pile>,
-    /// The live keys of the namespaces that are finished.
+    /// The number of live keys in the namespaces checked so far.
     keys: u64,
 }
 

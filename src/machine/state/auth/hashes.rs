@@ -1,4 +1,4 @@
-//! The hashes of what is in the auth tables.
+//! Hashes of the entries in the auth tables.
 
 use super::{FIRST_REVISION, Key, Token, User};
 use crate::machine::state::hash::{Kind, Part};
@@ -42,7 +42,7 @@ pub(super) fn token(hash: &TokenHash, token: &Token) -> u128 {
 
 pub(super) fn key(hash: &TokenHash, key: &Key) -> u128 {
     let Key { name, user, revision, created_ms, ends_ms, used_ms } = key;
-    // No moment is 0 in log time.
+    // Log time is never 0, so 0 can stand for `None`.
     let moment = |ms: Option<u64>| ms.unwrap_or_default().cast_signed();
     Part::new(Kind::Key)
         .field(hash.as_bytes())
@@ -55,7 +55,7 @@ pub(super) fn key(hash: &TokenHash, key: &Key) -> u128 {
         .finish()
 }
 
-/// Nothing for tables that nobody has changed: their states have the hash that they had before there were users.
+/// Returns 0 for tables that were never changed, so that the state hash matches releases without users.
 pub(super) fn settings(enabled: bool, revision: i64) -> u128 {
     if !enabled && revision == FIRST_REVISION {
         return 0;

@@ -1,7 +1,7 @@
-//! The auth tables as an image carries them: one entry after another, in blocks of their own.
+//! The image format of the auth tables: a sequence of entries, in blocks of their own.
 //!
-//! Invariants: tables that nobody has changed have no entries, so that their images are those of releases
-//! without users; nothing is trusted on the way back.
+//! Invariants: tables that were never changed have no entries, so their images match those of releases without users.
+//! Entries are validated on load, never trusted.
 
 #[cfg(test)]
 use super::hashes;
@@ -12,7 +12,7 @@ use crate::model::{PasswordHash, Permission, ROOT, ReadyRole, TokenHash};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Variants are only ever appended.
+/// One entry of the auth tables in an image. Add new variants only at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::machine) enum PortableAuth {
     Settings {
@@ -64,7 +64,7 @@ impl PortableAuth {
 }
 
 impl AuthState {
-    /// Roles come before the users that have them, and users before their tokens.
+    /// Returns all entries for an image. Roles come before the users that have them, and users before their tokens.
     pub(in crate::machine) fn portable(&self) -> impl Iterator<Item = PortableAuth> + '_ {
         let changed = self.enabled || self.revision != FIRST_REVISION;
         let settings = changed.then_some(PortableAuth::Settings { enabled: self.enabled, revision: self.revision });
@@ -88,7 +88,7 @@ impl AuthState {
         settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys).chain(logins)
     }
 
-    /// Takes an entry of an image; `Err` says what does not fit.
+    /// Loads one entry from an image. The error describes the inconsistency.
     pub(in crate::machine) fn restore(&mut self, entry: PortableAuth, sum: &mut Sum) -> Result<(), &'static str> {
         match entry {
             PortableAuth::Settings { enabled, revision } => {
@@ -134,7 +134,7 @@ impl AuthState {
         Ok(())
     }
 
-    /// The hash of the tables from nothing, for tests of the sum that is kept.
+    /// Recomputes the tables' hash from scratch, so that tests can check the incremental sum.
     #[cfg(test)]
     pub(in crate::machine) fn hashed(&self) -> Sum {
         let mut sum = Sum::default();

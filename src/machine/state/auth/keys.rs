@@ -1,7 +1,8 @@
 //! Named tokens, for programs that have no password.
 //!
-//! Invariants: they end with their user, with its password, when they are revoked, and at their end; turning
-//! authentication off ends none. What is known of their use is as of a proposal now and then.
+//! Invariants: a named token is valid until its user is deleted or gets a new password, it is revoked, or it expires.
+//! Disabling authentication does not invalidate it. Its last use is approximate, because only occasional proposals
+//! record it.
 
 use super::{AuthState, Key, hashes, too_many};
 use crate::machine::state::hash::Sum;
@@ -9,12 +10,12 @@ use crate::model::{AuthRefusal, KeyId, TokenHash, limits};
 use std::sync::Arc;
 
 impl AuthState {
-    /// One that has not ended.
+    /// Returns the named token with this hash, unless it has expired.
     pub(crate) fn key(&self, hash: &TokenHash, now_ms: u64) -> Option<&Key> {
         self.keys.get(hash).map(|key| &**key).filter(|key| key.counts(now_ms))
     }
 
-    /// Those that have ended, too.
+    /// Returns all named tokens, including expired ones.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (KeyId, &Key)> {
         self.keys.iter().map(|(hash, key)| (hash.id(), &**key))
     }

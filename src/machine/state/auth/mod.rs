@@ -1,9 +1,9 @@
 //! The auth tables: users, roles and tokens, and how commands change them.
 //!
-//! Invariants: every change keeps the tables, the indexes over them and the state hash together; a
-//! refused change changes nothing; a user's `since` rises with every change of its password and is
-//! above all that any former user of that name had, so what was authenticated before is void; roles
-//! named by users exist, but for `root`, which needs no record; all sizes are bounded.
+//! Invariants: every change keeps the tables, their indexes and the state hash consistent. A refused change has no
+//! effect. A user's `since` rises with every password change and exceeds that of any earlier user of the same name,
+//! which invalidates earlier authentications. Every role that a user has exists; `root` needs no record. All sizes are
+//! bounded.
 
 mod hashes;
 mod image;
@@ -22,9 +22,9 @@ use imbl::{OrdMap, OrdSet};
 use ranges::{covered, merged};
 use std::sync::Arc;
 
-/// The revision of the tables before anything was changed.
+/// The auth revision before any change.
 pub(super) const FIRST_REVISION: i64 = 1;
-/// Tokens that have run out and that one issue removes: more than one, so that the table shrinks.
+/// How many expired tokens are removed each time one is issued. More than one, so that the table shrinks.
 const EXPIRED_PER_ISSUE: usize = 16;
 
 /// A named token.
@@ -32,9 +32,9 @@ const EXPIRED_PER_ISSUE: usize = 16;
 pub(crate) struct Key {
     pub(crate) name: Arc<str>,
     pub(crate) user: Arc<str>,
-    /// Of the tables, when it was made.
+    /// The auth revision at which the token was created.
     pub(crate) revision: i64,
-    /// In log time, as the others.
+    /// The creation time. This and the other times are in log time.
     pub(crate) created_ms: u64,
     pub(crate) ends_ms: Option<u64>,
     pub(crate) used_ms: Option<u64>,
@@ -53,9 +53,9 @@ pub(crate) struct AuthState {
     users: OrdMap<Arc<str>, Arc<User>>,
     roles: OrdMap<Arc<str>, Arc<Role>>,
     tokens: OrdMap<TokenHash, Arc<Token>>,
-    /// By when they run out.
+    /// Login tokens, ordered by expiry time.
     ends: OrdSet<(u64, TokenHash)>,
-    /// By their user, and when they run out.
+    /// Login tokens, ordered by user and then by expiry time.
     of_users: OrdSet<(Arc<str>, u64, TokenHash)>,
     /// Named tokens.
     keys: OrdMap<TokenHash, Arc<Key>>,
@@ -66,16 +66,16 @@ pub(crate) struct AuthState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct User {
     pub(crate) password: Option<PasswordHash>,
-    /// In order, each once.
+    /// The user's roles, sorted and without duplicates.
     pub(crate) roles: Vec<Arc<str>>,
     pub(crate) since: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Role {
-    /// In order, each range once.
+    /// The permissions, sorted by range. No range appears twice.
     pub(crate) permissions: Vec<Permission>,
-    /// What they come to.
+    /// The key ranges that the permissions add up to, here and in the next two fields.
     reads: Vec<KeyRange>,
     writes: Vec<KeyRange>,
     takes: Vec<KeyRange>,
@@ -93,7 +93,7 @@ impl Role {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Token {
     pub(crate) user: Arc<str>,
-    /// Of the tables, when it was issued.
+    /// The auth revision at which the token was issued.
     pub(crate) revision: i64,
     pub(crate) ttl_ms: u64,
     pub(crate) ends_ms: u64,
@@ -115,7 +115,7 @@ impl Default for AuthState {
     }
 }
 
-/// What there is.
+/// Lookups.
 impl AuthState {
     pub(crate) fn enabled(&self) -> bool {
         self.enabled
@@ -129,7 +129,7 @@ impl AuthState {
         self.users.get(name).map(|user| &**user)
     }
 
-    /// The user's name, shared by all who keep it.
+    /// Returns the table's shared copy of a user's name.
     pub(crate) fn name_of(&self, user: &str) -> Option<Arc<str>> {
         self.users.get_key_value(user).map(|(name, _)| Arc::clone(name))
     }
@@ -138,12 +138,12 @@ impl AuthState {
         self.roles.get(name).map(|role| &**role)
     }
 
-    /// One that is always there, unless somebody had made one of its name before.
+    /// Returns the built-in role of this name, unless a user-defined role already had the name.
     pub(crate) fn ready_role(&self, name: &str) -> Option<ReadyRole> {
         ReadyRole::named(name).filter(|_| !self.roles.contains_key(name))
     }
 
-    /// Whether this is the ready role `on-call`, and not a store's own role of that name.
+    /// Whether this is the built-in role `on-call`, and not a user-defined role of that name.
     pub(crate) fn is_ready_on_call(&self, name: &str, feature_level: u32) -> bool {
         name == ON_CALL && feature_level >= FEATURE_LEVEL_0_3 && !self.roles.contains_key(name)
     }
@@ -164,7 +164,7 @@ impl AuthState {
         self.roles.keys()
     }
 
-    /// One that has not run out.
+    /// Returns the login token with this hash, unless it has expired.
     pub(crate) fn token(&self, hash: &TokenHash, now_ms: u64) -> Option<&Token> {
         self.tokens.get(hash).map(|token| &**token).filter(|token| token.ends_ms > now_ms)
     }
@@ -195,7 +195,7 @@ impl AuthState {
     }
 
     pub(crate) fn lets_write_all(&self, user: &User) -> bool {
-        // etcd's clients name all keys as those from "\0" on.
+        // etcd clients express "all keys" as the range from "\0" on.
         self.lets_write(user, &KeyRange { start: "\0".into(), end: None })
     }
 
@@ -208,7 +208,7 @@ impl AuthState {
 }
 
 impl User {
-    /// Who is in no table.
+    /// Creates a user that is authenticated externally and has no entry in the tables.
     pub(crate) fn external(roles: &[String]) -> Self {
         Self { password: None, roles: roles.iter().map(|role| role.as_str().into()).collect(), since: 0 }
     }
@@ -226,7 +226,7 @@ fn too_many(what: impl Into<String>, of: &str, limit: usize) -> AuthRefusal {
     AuthRefusal::TooMany { what: what.into(), of: of.into(), limit: u64::try_from(limit).unwrap_or(u64::MAX) }
 }
 
-/// Changes, of commands that are valid in themselves.
+/// Mutations. Commands must already have passed validation.
 impl AuthState {
     pub(crate) fn change(&mut self, command: &AuthCommand, numbers: Numbers, sum: &mut Sum) -> Result<(), AuthRefusal> {
         let (now_ms, has_ready) = (numbers.now_ms, numbers.feature_level >= OWNERS_FEATURE_LEVEL);
@@ -240,7 +240,8 @@ impl AuthState {
                     Err(AuthRefusal::OldRevision)
                 }
             }
-            // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the ready role's users.
+            // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the built-in role's
+            // users.
             AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_holders(name).next().is_some() => {
                 Err(AuthRefusal::ReadyRole(name.clone()))
             }
@@ -375,7 +376,7 @@ impl AuthState {
         let user = self.known(name)?;
         self.advance(sum);
         self.drop_tokens_of(name, sum);
-        // A user without a password stays one.
+        // A user that has no password does not get one.
         let password = user.password.as_ref().map(|_| password.clone());
         self.put_user(name.into(), User { password, since: self.revision, ..user }, sum);
         Ok(())
@@ -490,7 +491,7 @@ fn permission_bytes(permission: &Permission) -> usize {
     permission.range.start.len() + permission.range.end.as_ref().map_or(0, Bytes::len)
 }
 
-/// Tokens.
+/// Login tokens.
 impl AuthState {
     fn issue(
         &mut self,
@@ -520,7 +521,7 @@ impl AuthState {
         Ok(())
     }
 
-    /// Those that run out first in front.
+    /// Returns a user's login tokens, earliest expiry first.
     fn of_user(&self, name: &Arc<str>) -> impl Iterator<Item = &TokenHash> {
         let first = (name.clone(), 0, TokenHash::new([0; 32]));
         let name = name.clone();
@@ -561,13 +562,14 @@ impl AuthState {
         self.drop_keys(|key| key.user == name, sum);
     }
 
-    /// Nobody goes on being somebody.
+    /// Revokes all login tokens.
     pub(crate) fn drop_tokens(&mut self, sum: &mut Sum) {
         let tokens: Vec<_> = self.tokens.keys().copied().collect();
         tokens.iter().for_each(|hash| self.drop_token(hash, sum));
     }
 
-    /// Stands in the place of tables at this revision: whatever was authenticated by those is void.
+    /// Prepares restored tables to replace those at auth revision `former`. Invalidates all tokens and earlier
+    /// authentications.
     pub(crate) fn succeed(&mut self, former: i64, sum: &mut Sum) {
         if self.users.is_empty() && self.roles.is_empty() && former == FIRST_REVISION && self.revision == former {
             return;

@@ -1,18 +1,18 @@
-//! Whether ranges cover a range.
+//! Checks whether a set of key ranges covers another range.
 //!
-//! Invariant: a range is covered exactly if every key that it shows is shown by one of the ranges; what
-//! has no key in it is covered by whoever covers its first key, so that nonsense is no way round.
+//! Invariant: a range is covered exactly if every key visible in it is visible in one of the set's ranges. An empty or
+//! inverted range is covered only if its start key is, so a malformed range cannot bypass the check.
 
 use crate::model::{KeyRange, Permission, key};
 use bytes::Bytes;
 
-/// What the permissions' ranges show, in order, each key once.
+/// Merges the visible parts of the permissions' ranges into sorted, disjoint ranges.
 pub(super) fn merged<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Vec<KeyRange> {
     let ranges: Vec<KeyRange> = permissions.map(|permission| permission.range.clone()).collect();
     key::union(&ranges)
 }
 
-/// Whether the ranges of all these lists together, each as `merged` gives it, cover `range`.
+/// Checks whether the lists together cover `range`. Each list must come from `merged`.
 pub(super) fn covered<'a, I>(range: &KeyRange, lists: impl Fn() -> I) -> bool
 where
     I: Iterator<Item = &'a [KeyRange]>,
@@ -34,7 +34,7 @@ where
     })
 }
 
-/// How far the ranges that hold a key go on from it; greater is further.
+/// How far the ranges that contain a key extend beyond it. A greater value reaches further.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Reach<'a> {
     Nowhere,
@@ -92,7 +92,7 @@ mod tests {
         ]
     }
 
-    /// All keys that could tell two ranges apart whose edges are of `keys`: those, and what comes right after each.
+    /// Returns every key that could distinguish two ranges with bounds from `keys`: those keys and their successors.
     fn probes() -> Vec<Vec<u8>> {
         let after = |key: &Vec<u8>| [&key[..], b"\0"].concat();
         let mut probes: Vec<Vec<u8>> = keys().iter().flat_map(|key| [key.clone(), after(key)]).collect();

@@ -12,15 +12,15 @@ pub(crate) enum Direction {
     Backward,
 }
 
-/// Yields the entries of one range in order. To leave a part out, start another at the new bound:
-/// that is one descent.
+/// Yields the entries of one range in order. To skip ahead, create a new iterator at the new bound, which costs one
+/// descent.
 #[derive(Debug)]
 pub(crate) struct Iter<'a> {
-    /// From the root down: a node, and which of its children or entries comes next. Going backwards
-    /// the position is one above.
+    /// The nodes from the root down, each with the position of its next child or entry. When iterating backwards, that
+    /// position is stored plus one.
     path: Vec<(&'a Node, usize)>,
     direction: Direction,
-    /// The bound the iteration runs into.
+    /// The bound at which iteration stops.
     limit: Option<Bytes>,
     newer_than: Revision,
     /// Subtrees whose keys were all deleted by this revision are skipped.
@@ -46,12 +46,13 @@ impl<'a> Iter<'a> {
         iter
     }
 
-    /// Allows leaving out keys that were deleted by `revision`. A busy lock leaves one such key per hand-over.
+    /// Lets the iterator skip keys that were deleted by `revision`. A busy lock leaves one such key per handover.
     pub(crate) fn skip_deleted_by(self, revision: Revision) -> Self {
         Self { deleted_by: revision, ..self }
     }
 
-    /// Stands before the first key at or after `key`, or, backwards, after the last key before it.
+    /// Positions the iterator before the first key at or after `key`. Backwards, that is just after the last smaller
+    /// key.
     fn seek(&mut self, root: &'a Arc<Node>, key: Option<&[u8]>) {
         let mut node: &'a Node = root;
         loop {
@@ -63,7 +64,7 @@ impl<'a> Iter<'a> {
                 }
                 Node::Inner(inner) => {
                     let at = key.map_or(inner.children.len() - 1, |key| inner.child_of(key));
-                    // The position is that of what follows this child.
+                    // Store the position of the child to visit after this one.
                     let next = if self.direction == Direction::Forward { at + 1 } else { at };
                     self.path.push((node, next));
                     node = &inner.children[at].node;
@@ -80,7 +81,7 @@ impl<'a> Iter<'a> {
         }
     }
 
-    /// The next position of the node on top, or `None` when it is used up.
+    /// Advances within the deepest node and returns the position. Pops the node and returns `None` if it is exhausted.
     fn step(&mut self, size: usize) -> Option<usize> {
         let (_, position) = self.path.last_mut()?;
         match self.direction {

@@ -1,8 +1,8 @@
-//! One key of the index: its newest version (`Head`) and the places of its older ones.
+//! One key in the index: its newest version (`Head`) and the locations of its older versions.
 //!
-//! Invariants: immutable once in the tree, but for its `Slot`, which decides no answer; older
-//! versions rise strictly by revision and lie below the head; a key has at most one version per
-//! revision. It must not know what values mean.
+//! Invariants: a key is immutable once it is in the tree, except for its `Slot`, which never affects a reply. Older
+//! versions have strictly increasing revisions, all below the head's. A key has at most one version per revision. This
+//! module must not know what values mean.
 
 use super::Slot;
 use crate::model::{LeaseId, Revision};
@@ -11,17 +11,17 @@ use imbl::Vector;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// The newest version of a key, a tombstone included.
+/// The newest version of a key, which may be a tombstone.
 #[derive(Debug, Clone)]
 pub(crate) struct Head {
     pub(crate) main: Revision,
     pub(crate) create: Revision,
     /// 0 for a tombstone.
     pub(crate) version: i64,
-    /// What the key is attached to now; the stored record tells what it was written with.
+    /// The lease that the key is attached to now. The stored record has the lease that it was written with.
     pub(crate) lease: LeaseId,
     pub(crate) content_type: Option<Arc<str>>,
-    /// Of the record as stored, so that it can leave the state hash without being read.
+    /// The stored record's hash, kept so that it can be subtracted from the state hash without reading the record.
     pub(crate) hash: [u64; 2],
     pub(crate) value_size: u32,
     pub(crate) sub: u32,
@@ -54,12 +54,12 @@ pub(crate) struct KeyRecord {
 }
 
 impl KeyRecord {
-    /// The same key at the same version with another history; the value moves over.
+    /// Returns a copy with a different history. The cached value carries over.
     pub(crate) fn with_history(&self, history: History) -> Self {
         Self { key: self.key.clone(), head: self.head.clone(), history, slot: self.slot.moved() }
     }
 
-    /// The same version, attached to another lease; the value moves over.
+    /// Returns a copy attached to a different lease. The cached value carries over.
     pub(crate) fn with_lease(&self, lease: LeaseId) -> Self {
         let head = Head { lease, ..self.head.clone() };
         let slot = self.slot.moved();
@@ -76,8 +76,8 @@ impl KeyRecord {
         self.at(revision).is_some_and(|place| !place.tombstone)
     }
 
-    /// True if this version is indexed and still told of: it can be read at `compacted` or later, or
-    /// it is the delete at `compacted` itself, whose event is kept with the others of that revision.
+    /// Checks whether a version is indexed and still visible: it can be read at `compacted` or later, or it is a delete
+    /// at `compacted` itself, whose event is kept with the others of that revision.
     pub(crate) fn retains(&self, main: Revision, sub: u32, compacted: Revision) -> bool {
         let head = self.head.place();
         if (head.main, head.sub) == (main, sub) {
@@ -94,10 +94,11 @@ impl KeyRecord {
             || self.history.find(main).is_some_and(|(place, _)| place.sub == sub)
     }
 
-    /// The version before the one at `main`, which was the `version`th since the key was created at `create`.
+    /// Returns the version before the one at `main`. `create` and `version` are that one's create revision and version
+    /// number.
     pub(crate) fn before(&self, main: Revision, create: Revision, version: i64) -> Option<Place> {
-        // Every write since the creation has made one version, so those of the key as it lives now need no search:
-        // that takes the longer, the more there are.
+        // Each write since the key's creation added one version, so the position can be computed unless the key was
+        // deleted since. That avoids a search, which slows down as versions accumulate.
         let later = usize::try_from(self.head.version - version).ok().filter(|_| self.head.create == create);
         let at = later.and_then(|later| self.history.len().checked_sub(later + 1));
         let next = |at: &usize| self.history.entry(at + 1).map_or(self.head.main, |next| next.main);
@@ -112,16 +113,16 @@ impl KeyRecord {
         std::iter::once(self.head.place()).chain((0..self.history.len()).rev().map(|at| self.history.get(at)))
     }
 
-    /// As `versions`, from the newest that was there at `revision`.
+    /// Like `versions`, but starts at the version that was current at `revision`.
     pub(crate) fn versions_upto(&self, revision: Revision) -> impl Iterator<Item = Place> + '_ {
         let head = Some(self.head.place()).filter(|head| head.main <= revision);
         let older = if head.is_some() { self.history.len() } else { self.history.count_upto(revision) };
         head.into_iter().chain((0..older).rev().map(|at| self.history.get(at)))
     }
 
-    /// How many of the oldest versions in the history `retains` no more.
+    /// Counts the oldest versions in the history for which `retains` is false.
     pub(crate) fn expendable(&self, compacted: Revision) -> usize {
-        // What most writes find, at the cost of one look.
+        // The common case, which costs one lookup.
         if self.history.entry(0).is_none_or(|oldest| oldest.main > compacted) {
             return 0;
         }
@@ -136,15 +137,15 @@ impl KeyRecord {
         }
     }
 
-    /// What compaction takes because of the write at `main`: so many of the oldest versions, and perhaps the
-    /// whole key. What was written at `main` may go too, unless that is the compacted revision itself.
+    /// Returns what compaction removes because of the write at `main`: how many of the oldest versions, and whether the
+    /// whole key goes. The version at `main` may go too, unless `main` is the compacted revision itself.
     pub(crate) fn losses(&self, main: Revision, compacted: Revision) -> (usize, bool) {
         let upto = compacted.min(main + 1);
         (self.expendable(upto), self.head.main < upto && !self.head.is_live())
     }
 }
 
-/// Older versions, oldest first. Most keys have none; a put copies the newest few, and shares the others.
+/// A key's older versions, oldest first. Most keys have none. A put copies the newest few and shares the rest.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum History {
     #[default]
@@ -157,11 +158,12 @@ pub(crate) enum History {
 /// More than `FEW_MAX` versions.
 #[derive(Debug, Clone)]
 pub(crate) struct Many {
-    /// Of `older`; most writes look at it, and it lies far from here.
+    /// A copy of the first entry of `older`. Most writes read it, and the original is far away in memory.
     oldest: Option<Entry>,
-    /// Added to in one go, when there are `FEW_MAX` newest: copying a node of it costs more than copying those.
+    /// The older versions. `newest` is moved here once it has `FEW_MAX` entries, because copying a node of this vector
+    /// costs more than copying those.
     older: Arc<Vector<Entry>>,
-    /// One to `FEW_MAX`.
+    /// The newest 1 to `FEW_MAX` versions.
     newest: SmallVec<[Entry; FEW_MAX]>,
 }
 
@@ -170,7 +172,7 @@ impl Many {
         Self { oldest: older.front().copied(), older: Arc::new(older), newest }
     }
 
-    /// Of entries of which there is at least one.
+    /// Builds a history from `entries`, which must not be empty.
     fn of(entries: impl Iterator<Item = Entry>) -> Self {
         let mut older: Vector<Entry> = entries.collect();
         let newest = older.pop_back().into_iter().collect();
@@ -202,7 +204,7 @@ impl Many {
         Self::new(older, SmallVec::from_slice(&[new]))
     }
 
-    /// Without some of the older ones.
+    /// Returns a copy without the first `count` entries of `older`.
     fn without_oldest(&self, count: usize) -> Self {
         Self::new(self.older.skip(count), SmallVec::from_slice(&self.newest))
     }
@@ -210,7 +212,7 @@ impl Many {
 
 const FEW_MAX: usize = 16;
 
-/// 16 bytes: the lowest bit of `sub_and_kind` marks a tombstone.
+/// A `Place` packed into 16 bytes. The lowest bit of `sub_and_kind` marks a tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Entry {
     main: Revision,
@@ -294,7 +296,6 @@ impl History {
         }
     }
 
-    /// Without the oldest `count` versions.
     pub(crate) fn without_oldest(&self, count: usize) -> Self {
         let left = self.len().saturating_sub(count);
         match self {
@@ -310,7 +311,7 @@ mod tests {
     use std::cell::Cell;
 
     thread_local! {
-        /// At entries of histories.
+        /// Counts lookups of history entries.
         pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
     }
 
@@ -337,7 +338,7 @@ mod tests {
         }
     }
 
-    /// A key, and of each write its revision, the revision of its creation and its version.
+    /// Builds a key with this many writes. Also returns each write's revision, create revision and version.
     fn written(writes: i64, deletes_every: i64) -> (KeyRecord, Vec<(Revision, Revision, i64)>) {
         let (mut history, mut told, mut newest) = (History::default(), Vec::new(), (0, 0, 0));
         for main in (1..=writes).map(|write| 3 * write) {

@@ -33,19 +33,19 @@ impl Default for Index {
 }
 
 impl Index {
-    /// From records in strictly rising key order.
+    /// Builds an index from records in strictly increasing key order.
     pub(crate) fn build(records: Vec<Arc<KeyRecord>>) -> Self {
         let root = node::build(records);
         let sum = root.sum();
         Self { root, sum }
     }
 
-    /// Keys that exist now.
+    /// Returns the number of keys that exist now.
     pub(crate) fn live(&self) -> u64 {
         self.sum.live
     }
 
-    /// Keys, deleted ones whose history is kept included.
+    /// Returns the number of keys, including deleted keys that still have history.
     pub(crate) fn entries(&self) -> u64 {
         self.sum.entries
     }
@@ -69,7 +69,7 @@ impl Index {
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Arc<KeyRecord>> {
-        // A key that is not there must not cost copies.
+        // Check first, so that removing a missing key copies no nodes.
         self.get(key)?;
         let old = node::remove(&mut self.root, key)?;
         node::shrink_root(&mut self.root);
@@ -77,13 +77,13 @@ impl Index {
         Some(old)
     }
 
-    /// Entries in the range, deleted keys included. With `newer_than`, only those changed after it;
-    /// subtrees without any are skipped whole.
+    /// Iterates over the keys in the range that changed after `newer_than`, including deleted keys. Skips subtrees
+    /// without such keys.
     pub(crate) fn iter<'a>(&'a self, range: &KeyRange, direction: Direction, newer_than: Revision) -> Iter<'a> {
         Iter::new(&self.root, range, direction, newer_than)
     }
 
-    /// Keys in the range that existed at `revision`: O(log n) plus what has changed since.
+    /// Counts the keys in the range that existed at `revision`. Costs O(log n) plus the keys changed since.
     pub(crate) fn count(&self, range: &KeyRange, revision: Revision) -> u64 {
         if range.is_empty() {
             return 0;
@@ -92,7 +92,7 @@ impl Index {
     }
 }
 
-/// A bound is `None` where the whole subtree is known to lie inside it.
+/// Counts the keys of a subtree that existed at `revision`. A bound is `None` if the whole subtree lies within it.
 fn count(node: &Node, sum: Summary, start: Option<&[u8]>, end: Option<&[u8]>, revision: Revision) -> u64 {
     if start.is_none() && end.is_none() && sum.newest <= revision {
         return sum.live;

@@ -15,7 +15,7 @@ pub(super) const LEAF_MAX: usize = 32;
 pub(super) const INNER_MAX: usize = 32;
 const LEAF_MIN: usize = LEAF_MAX / 4;
 const INNER_MIN: usize = INNER_MAX / 4;
-/// How full the nodes of a bulk build are: the first insertions should not split each of them.
+/// Entries per node in a bulk build. It leaves room so that the first inserts do not split every node.
 const BULK_FILL: usize = 26;
 
 #[derive(Debug, Clone)]
@@ -26,7 +26,8 @@ pub(super) enum Node {
 
 #[derive(Debug, Clone)]
 pub(super) struct Inner {
-    /// Shared, so that copying an inner node costs one count, not one per bound.
+    /// The keys that separate the children. Shared, so that copying the node updates one reference count, not one per
+    /// bound.
     pub(super) bounds: Arc<Sorted<Bytes>>,
     pub(super) children: Vec<Child>,
 }
@@ -37,14 +38,14 @@ pub(super) struct Child {
     pub(super) sum: Summary,
 }
 
-/// What a subtree holds.
+/// Aggregates over a subtree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// Keys, deleted ones whose history is kept included.
+    /// The number of keys, including deleted keys that still have history.
     pub(crate) entries: u64,
-    /// Keys that exist now.
+    /// The number of keys that exist now.
     pub(crate) live: u64,
-    /// Not below any key's newest revision: a subtree with `newest <= r` looks now as it did at `r`.
+    /// An upper bound on the keys' newest revisions. A subtree with `newest <= r` has not changed since `r`.
     pub(crate) newest: Revision,
 }
 
@@ -98,7 +99,7 @@ impl Node {
 }
 
 impl Inner {
-    /// The child that holds `key`, if any does.
+    /// Returns the position of the child that would hold `key`.
     pub(super) fn child_of(&self, key: &[u8]) -> usize {
         match self.bounds.search(key) {
             Ok(at) => at + 1,
@@ -106,14 +107,13 @@ impl Inner {
         }
     }
 
-    /// The one child, when merging has left only one.
+    /// Takes the node's child if merging has left only one.
     fn only_child(&mut self) -> Option<Child> {
         if self.children.len() == 1 { self.children.pop() } else { None }
     }
 }
 
-/// What an insertion did to a node: the entry it replaced, and the new right neighbour with the
-/// bound between them if it split.
+/// The result of an insert: the replaced entry and, if the node split, the separating bound and the new right sibling.
 pub(super) struct Inserted {
     pub(super) old: Option<Arc<KeyRecord>>,
     pub(super) split: Option<(Bytes, Child)>,
@@ -150,7 +150,7 @@ fn insert_into_leaf(records: &mut Sorted<Arc<KeyRecord>>, record: Arc<KeyRecord>
         records.insert(at, record);
         return Inserted { old: None, split: None };
     }
-    // Rising keys leave full leaves behind them.
+    // Split at the end on an append, so that inserts in ascending order leave full leaves.
     let cut = if at == records.len() { at } else { records.len() / 2 };
     let mut right = records.split_off(cut);
     if at >= cut {
@@ -161,7 +161,7 @@ fn insert_into_leaf(records: &mut Sorted<Arc<KeyRecord>>, record: Arc<KeyRecord>
     Inserted { old: None, split: Some(leaf(right)) }
 }
 
-/// A leaf with the bound below it.
+/// Builds a leaf and returns it with its lower bound.
 fn leaf(records: Vec<Arc<KeyRecord>>) -> (Bytes, Child) {
     let bound = records.first().map(|record| record.key.clone()).unwrap_or_default();
     let node = Arc::new(Node::Leaf(Sorted::new(records)));
@@ -210,7 +210,7 @@ pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> Option<Arc<KeyRecord>>
     }
 }
 
-/// Joins a small child with a neighbour, and cuts the result again if it is too large for one node.
+/// Merges an underfull child with a sibling, and splits the result if it is too large for one node.
 fn refill(inner: &mut Inner, at: usize) {
     let Some(left) = at.checked_sub(1).or((inner.children.len() > 1).then_some(0)) else { return };
     let right = inner.children.remove(left + 1);
@@ -248,7 +248,7 @@ fn join(left: &mut Node, right: &Node, bound: &Bytes) -> Option<(Bytes, Child)> 
     }
 }
 
-/// The root after `insert` or `remove` has changed what lies below it.
+/// Adds a level to the tree if an insert split the root.
 pub(super) fn grow_root(root: &mut Arc<Node>, split: Option<(Bytes, Child)>) {
     if let Some((bound, right)) = split {
         let sum = root.sum();
@@ -265,7 +265,7 @@ pub(super) fn shrink_root(root: &mut Arc<Node>) {
     }
 }
 
-/// A tree of records in strictly rising key order.
+/// Builds a tree from records in strictly increasing key order.
 pub(super) fn build(records: Vec<Arc<KeyRecord>>) -> Arc<Node> {
     let mut level: Vec<(Bytes, Child)> = even_chunks(records, BULK_FILL).map(leaf).collect();
     while level.len() > 1 {
@@ -282,7 +282,7 @@ pub(super) fn build(records: Vec<Arc<KeyRecord>>) -> Arc<Node> {
     level.pop().map_or_else(|| leaf(Vec::new()).1.node, |(_, child)| child.node)
 }
 
-/// Cuts into the fewest chunks of at most `most`, as equal as can be.
+/// Splits `items` into the fewest chunks of at most `most` items, as evenly as possible.
 fn even_chunks<T>(items: Vec<T>, most: usize) -> impl Iterator<Item = Vec<T>> {
     let chunks = items.len().div_ceil(most);
     let total = items.len();

@@ -1,13 +1,13 @@
-//! Where a key keeps its newest value while that is in memory.
+//! The cache slot in which a key keeps its newest value.
 //!
-//! A cache entry without a cache's bookkeeping: the index finds it. Invariants: what a slot holds is
-//! what the block store holds; whether it holds it decides what an answer costs, never the answer;
-//! only slots of the newest index are counted, so that the sum is exact whoever fills them.
+//! A slot needs no cache bookkeeping, because the index finds it. Invariants: a cached value equals the one in the
+//! block store. Caching affects the cost of a reply, never its content. Only slots of the newest index count towards
+//! memory use, so the total is exact no matter which thread fills them.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// What a value in memory takes beside its bytes.
+/// The memory that a cached value takes in addition to its bytes.
 const OVERHEAD_BYTES: u64 = 64;
 
 #[derive(Debug, Default)]
@@ -16,16 +16,16 @@ pub(crate) struct Slot(Mutex<Content>);
 #[derive(Debug, Default)]
 struct Content {
     value: Option<Bytes>,
-    /// Its key is in the newest index.
+    /// Whether the key is in the newest index.
     counted: bool,
-    /// Read since the last look of whoever evicts.
+    /// Whether the value was read since the last eviction sweep.
     used: bool,
-    /// Its key is attached to another lease than the stored version was written with.
+    /// Whether the key's lease has changed since the stored version was written.
     rehung: bool,
 }
 
 impl Content {
-    /// What it adds to the sum.
+    /// Returns this slot's contribution to the cache's memory use.
     fn cost(&self) -> u64 {
         self.value.as_ref().filter(|_| self.counted).map_or(0, cost)
     }
@@ -35,7 +35,7 @@ fn cost(value: &Bytes) -> u64 {
     OVERHEAD_BYTES + u64::try_from(value.len()).unwrap_or(u64::MAX / 2)
 }
 
-/// By how much the sum of all counted slots changed.
+/// A change in the total memory use of all counted slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub(crate) struct Change {
@@ -48,14 +48,14 @@ impl Slot {
         Self(Mutex::new(Content { value: Some(value), ..Content::default() }))
     }
 
-    /// The value, for a reader.
+    /// Returns the cached value and marks it as recently used.
     pub(crate) fn get(&self) -> Option<Bytes> {
         let mut content = self.0.lock();
         content.used = true;
         content.value.clone()
     }
 
-    /// What was read from elsewhere, for the next reader; not if the key is not of the newest index.
+    /// Caches a value for the next reader, unless the key has left the newest index.
     pub(crate) fn fill(&self, value: Bytes) -> Change {
         self.change(|content| {
             if content.counted {
@@ -64,13 +64,13 @@ impl Slot {
         })
     }
 
-    /// Its key came into the newest index, or left it. A former key keeps its value for those who
-    /// still hold it.
+    /// Records that the key entered or left the newest index. A key that left keeps its value for readers that still
+    /// hold it.
     pub(crate) fn count(&self, counted: bool) -> Change {
         self.change(|content| content.counted = counted)
     }
 
-    /// Takes the value out, unless it was used since the last time.
+    /// Drops the value, unless it was read since the previous call.
     pub(crate) fn evict(&self) -> Change {
         self.change(|content| {
             if !std::mem::take(&mut content.used) {
@@ -84,8 +84,8 @@ impl Slot {
         self.0.lock().cost()
     }
 
-    /// A slot for the key's successor, with the value if it was here. What is counted stays counted
-    /// with this one until `count` says otherwise, so the sum may be too high for a moment.
+    /// Returns an uncounted copy of this slot for the record that replaces this one. This slot stays counted until
+    /// `count(false)`, so the total may briefly be too high.
     pub(super) fn moved(&self) -> Self {
         let content = self.0.lock();
         Self(Mutex::new(Content {
@@ -96,7 +96,7 @@ impl Slot {
         }))
     }
 
-    /// From here on the key is not attached as the stored version says.
+    /// Records that the key's lease no longer matches the one in its stored version.
     pub(crate) fn rehang(&self) {
         self.0.lock().rehung = true;
     }

@@ -1,8 +1,8 @@
-//! Sorted keys of one node, searched mostly without touching them.
+//! The sorted keys of one node, laid out so that a search rarely reads the keys themselves.
 //!
-//! Each key is represented by its `Digest`: the eight bytes behind what all keys of the node have in
-//! common. Invariants: digests are in step with the keys; two keys compare as their digests do,
-//! unless these are equal. A search so reads one small array and one or two keys, not a key per step.
+//! Each key is represented by a digest: the eight bytes after the prefix that all keys of the node share. Invariants:
+//! digests stay in sync with the keys, and two keys compare as their digests do unless the digests are equal. A search
+//! therefore reads one small array and one or two keys, not one key per step.
 
 use super::key::KeyRecord;
 use bytes::Bytes;
@@ -26,7 +26,7 @@ impl Keyed for Arc<KeyRecord> {
 
 #[derive(Debug, Clone)]
 pub(super) struct Sorted<K> {
-    /// How many bytes the keys have in common, at least.
+    /// The length of a prefix that all keys share. It need not be the longest one.
     common: usize,
     digests: Vec<u64>,
     items: Vec<K>,
@@ -36,7 +36,7 @@ fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// Zeros stand in behind the end of the key, so equal digests do not mean equal keys.
+/// Returns the eight bytes after the common prefix, padded with zeros. Equal digests do not imply equal keys.
 fn digest(key: &[u8], common: usize) -> u64 {
     let mut bytes = [0; 8];
     let rest = key.get(common..).unwrap_or_default();
@@ -46,7 +46,7 @@ fn digest(key: &[u8], common: usize) -> u64 {
 }
 
 impl<K: Keyed> Sorted<K> {
-    /// From items in rising order.
+    /// Builds the list from items in ascending order.
     pub(super) fn new(items: Vec<K>) -> Self {
         let mut sorted = Self { common: 0, digests: Vec::new(), items };
         sorted.digest_all();
@@ -77,14 +77,14 @@ impl<K: Keyed> Sorted<K> {
 
     /// The item with exactly this key.
     pub(super) fn find(&self, key: &[u8]) -> Option<&K> {
-        // What does not begin like the others may have a digest like theirs, but equals none.
+        // A key without the common prefix may match a digest, but the full comparison rejects it.
         let wanted = digest(key, self.common);
         let from = self.digests.partition_point(|digest| *digest < wanted);
         let like = self.digests[from..].iter().take_while(|digest| **digest == wanted).count();
         self.items[from..from + like].iter().find(|item| item.key() == key)
     }
 
-    /// Where `key` is, or where it would be.
+    /// Returns the position of `key`, or `Err` with the position at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let Some(first) = self.items.first() else { return Err(0) };
         let within = key.len().min(self.common);
@@ -110,7 +110,7 @@ impl<K: Keyed> Sorted<K> {
         }
     }
 
-    /// Takes the place of an item with the same key.
+    /// Replaces the item at `at` with one that has the same key.
     pub(super) fn replace(&mut self, at: usize, item: K) -> K {
         std::mem::replace(&mut self.items[at], item)
     }
@@ -119,7 +119,7 @@ impl<K: Keyed> Sorted<K> {
         let is_inside = at > 0 && at < self.items.len();
         self.digests.insert(at, digest(item.key(), self.common));
         self.items.insert(at, item);
-        // Keys between the first and the last begin as both do.
+        // A key between the first and the last already has their common prefix.
         if !is_inside && self.shares_less() {
             self.digest_all();
         }
@@ -135,7 +135,6 @@ impl<K: Keyed> Sorted<K> {
         self.items.remove(at)
     }
 
-    /// Cuts off what lies from `at` on.
     pub(super) fn split_off(&mut self, at: usize) -> Vec<K> {
         let right = self.items.split_off(at);
         self.digest_all();

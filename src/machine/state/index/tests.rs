@@ -1,4 +1,4 @@
-//! The tree against `BTreeMap`, with old snapshots kept and its shape checked.
+//! Compares the tree with a `BTreeMap`, including old snapshots, and checks its structure.
 
 use super::node::{INNER_MAX, LEAF_MAX, Node, Summary};
 use super::*;
@@ -7,10 +7,11 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// A key's newest revision and whether it is live; one older version at revision 1.
+/// Maps each key to its newest revision and whether it is live. Every key also has an older version at revision 1.
 type Model = BTreeMap<u16, (Revision, bool)>;
 
-/// Keys that share long and short beginnings, end in zeros and begin each other, in order.
+/// Maps numbers to keys in the same order. The keys share long and short prefixes, end in zeros, and are prefixes of
+/// each other.
 fn name(key: u16) -> Bytes {
     let stems = ["", "a", "a/long/common/beginning/", "a/long/common/beginning/of/ten/more", "b"];
     let stem = (key / 150).min(4);
@@ -44,7 +45,7 @@ fn range(from: u16, to: Option<u16>) -> KeyRange {
     KeyRange { start: name(from), end: to.map(name) }
 }
 
-/// Checks order, bounds, sizes, summaries and depth; answers the depth.
+/// Checks order, bounds, sizes, summaries and depth. Returns the depth.
 fn check(node: &Node, sum: Summary, is_root: bool) -> usize {
     let actual = node.sum();
     assert_eq!((actual.entries, actual.live), (sum.entries, sum.live));
