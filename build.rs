@@ -1,4 +1,4 @@
-//! Compiles clients of etcd's services to Rust, as we describe these; no compiler of protobuf needs to be installed.
+//! Generates Rust clients from our definitions of etcd's services, without needing `protoc`.
 
 const PROTOS: &str = "src/api/etcd/proto";
 const FILES: &[&str] = &["rpc.proto", "lock.proto", "election.proto", "health.proto"];

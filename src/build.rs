@@ -1,5 +1,5 @@
-//! Compiles etcd's services, as we describe them, to Rust; no compiler of protobuf needs to be installed. And writes the
-//! contract of REST as JSON, so that no reader of YAML is built in.
+//! Generates Rust code from our definitions of etcd's services, without needing `protoc`. Also converts the OpenAPI
+//! contract to JSON, so that the binary needs no YAML parser.
 
 use prost::Message;
 use std::path::PathBuf;

@@ -1,9 +1,10 @@
 //! Tenure: a strongly consistent store for the small data a fleet must agree on.
 //!
-//! The code map is ARCHITECTURE.md; each module's own docs say what it is, what always holds in it,
-//! and what it must not know. Imports point down the ranks: `model, env, telemetry, net` < `storage`
-//! < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`; `tests/tidy.rs` fails if one does not. The
-//! program that this is the server of has its root in `program.rs`.
+//! ARCHITECTURE.md is the map of the code. Each module's docs state its purpose, its invariants and what it must not
+//! know. Imports point from higher ranks to lower ones, which `tests/tidy.rs` checks: `model, env, telemetry, net` <
+//! `storage` < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`.
+//!
+//! This crate is the server. The command-line program has its root in `program.rs`.
 
 // The future of a gRPC call nests deeper than the compiler's default limit.
 #![recursion_limit = "256"]

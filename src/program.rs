@@ -1,7 +1,7 @@
-//! The program, but for its allocator: `tenure …`, and the client it speaks to a member with.
+//! The `tenure` command line and the client that it uses to talk to members. Only the allocator is in `main.rs`.
 //!
-//! A package of its own beside the server's (`lib.rs`), of which it uses what is named here. `client` ranks with the
-//! server's doors, `cli` above all.
+//! This is a separate package from the server (`lib.rs`), and uses the server modules imported here. `client` has the
+//! same rank as the server's `api` and `peer`, and `cli` has the highest rank.
 
 pub mod cli;
 pub mod client;

@@ -1,4 +1,4 @@
-//! Two clocks: monotonic for durations, wall for stamps that people read.
+//! Two clocks: a monotonic one for durations, and a wall clock for timestamps that people read.
 
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
@@ -6,9 +6,9 @@ use std::fmt::Debug;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub trait Clock: Debug + Send + Sync + 'static {
-    /// Time since some fixed point; never goes back.
+    /// Returns the time since some fixed point. It never goes backwards.
     fn monotonic(&self) -> Duration;
-    /// Milliseconds since 1970 by the host's clock, which may be stepped at any time.
+    /// Returns milliseconds since 1970 by the host's clock, which can jump at any time.
     fn wall_ms(&self) -> u64;
 }
 
@@ -38,19 +38,19 @@ impl Clock for SystemClock {
 
     #[expect(clippy::disallowed_methods, reason = "the one home of the real clock")]
     fn wall_ms(&self) -> u64 {
-        // A host clock before 1970 reads as 0: log time only ever slews, so this decides nothing.
+        // A host clock before 1970 reads as 0. That is harmless, because log time is only adjusted gradually.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// The monotonic time that all processes of this host share.
+/// Returns the monotonic time that all processes on this host share.
 #[must_use]
 pub fn host_time() -> Duration {
     clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default()
 }
 
-/// A clock that moves only when told to.
+/// A clock that only moves when it is advanced explicitly.
 #[derive(Debug)]
 pub struct ManualClock {
     now: Mutex<(Duration, u64)>,
@@ -83,7 +83,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A moment of the wall clock, in milliseconds since 1970, as people and programs read it.
+/// Formats a wall-clock time, given in milliseconds since 1970, as an RFC 3339 timestamp.
 #[must_use]
 pub fn moment(ms: u64) -> String {
     match UNIX_EPOCH.checked_add(Duration::from_millis(ms)) {
@@ -92,8 +92,8 @@ pub fn moment(ms: u64) -> String {
     }
 }
 
-/// A moment as `moment` writes it, or any other way of RFC 3339: without seconds, with an offset, or a day alone, which
-/// begins at midnight UTC.
+/// Parses an RFC 3339 timestamp into milliseconds since 1970. It may omit the seconds or have an offset. A date without
+/// a time means midnight UTC.
 #[must_use]
 pub fn parse_moment(text: &str) -> Option<u64> {
     let at = text.parse::<jiff::Timestamp>().ok().or_else(|| {

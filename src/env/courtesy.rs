@@ -1,34 +1,35 @@
-//! How background work leaves the processor and the disk, and long work its worker, to what somebody waits for.
+//! Keeps background work from delaying requests: it yields the CPU and the disk, and long work frees its tokio worker.
 //!
-//! A thread of a low priority that has the processor keeps it for a slice of some milliseconds even so, and a request
-//! that passes several members meets such a slice more than once.
+//! A low priority alone is not enough. Once scheduled, a low-priority thread still keeps the CPU for a time slice of
+//! several milliseconds, and a request that crosses several members can hit more than one such slice.
 
 use std::cell::Cell;
 use std::io;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-/// Beside a thread of the usual priority that never waits, this leaves one a tenth of a processor.
+/// The nice value of background threads. Against a busy thread of normal priority, it gives a tenth of a CPU.
 #[cfg(target_os = "linux")]
 pub(super) const BACKGROUND_NICE: i32 = 10;
 
-/// Of the time, others get at most this many parts for each one of a thread that gives way: as much as by its
-/// priority. A machine without an idle moment must not keep it from its end.
+/// Other threads get at most this many parts of CPU time for each part that a yielding thread gets, which matches its
+/// priority. The bound lets background work finish on a machine that is never idle.
 const PARTS: u32 = 9;
 
-/// A disk is left alone for this many times as long as it was busy. In turn of 0, 1, 3 and 9, at syncs of 1 MiB of
-/// some 1.5 ms: 3 and 9 took the p99 of writes while a member joined from 9 to 7 ms, for a second more.
+/// After a sync, the disk is left idle for this many times as long as the sync took. Factors 0, 1, 3 and 9 were
+/// measured with 1 MiB syncs of about 1.5 ms. Both 3 and 9 cut the p99 write latency during a member's join from 9 to 7
+/// ms, and made the join a second longer.
 const DISK_PARTS: u32 = 3;
-/// A slow disk must not keep a large file from its end.
+/// The longest pause after a sync, so that a large file still gets finished on a slow disk.
 const DISK_PAUSE_MAX: Duration = Duration::from_millis(20);
 
 thread_local! {
-    /// When this thread gives way again; `None`: it never does.
+    /// When this thread next yields the CPU. `None` if it never does.
     static NEXT: Cell<Option<Instant>> = Cell::new(is_background().then(now));
 }
 
-/// Runs work of a task. If it may take long, the other tasks of this worker, which may be the only one, are given to
-/// another thread first; always would cost a thread switch each.
+/// Runs blocking `work` inside a task. If `is_long`, the other tasks of this worker, which may be the only worker,
+/// first move to another thread. Doing that for every call would cost a thread switch each time.
 pub fn unhurried<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     let has_workers = || Handle::try_current().is_ok_and(|on| on.runtime_flavor() == RuntimeFlavor::MultiThread);
     if is_long && has_workers() { tokio::task::block_in_place(work) } else { work() }
@@ -39,8 +40,8 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Gives this thread, and those that it starts, a low priority. Where it may not be changed, and where it is that of
-/// the whole process, it stays as it is.
+/// Lowers the priority of this thread and of the threads that it starts. Does nothing if the change is not permitted,
+/// or on systems where it would affect the whole process.
 pub(super) fn lower_priority() {
     #[cfg(target_os = "linux")]
     if !is_background() {
@@ -58,8 +59,8 @@ const fn is_background() -> bool {
     false
 }
 
-/// To be called often, by work that may be in the background: a thread of a low priority lets others have the
-/// processor that it is on, if they wait for it. On any other thread it does nothing.
+/// Yields the CPU to waiting threads if this is a low-priority thread, and does nothing otherwise. Work that may run in
+/// the background should call this often.
 pub fn give_way() {
     NEXT.with(|next| {
         let Some(due) = next.get() else { return };
@@ -72,15 +73,15 @@ pub fn give_way() {
     });
 }
 
-/// How long to work on after others had the processor for that long.
+/// Returns how long to keep working after other threads had the CPU for `others`.
 fn own_part(others: Duration) -> Duration {
     others / PARTS
 }
 
-/// Has a part of a large file synced, and then leaves the disk to others for a while. Blocks the thread.
+/// Calls `sync` for part of a large file, then sleeps so that others can use the disk. Blocks the thread.
 ///
 /// # Errors
-/// Those of `sync`.
+/// Returns the error of `sync`.
 pub fn take_turns(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
     let begun = now();
     let synced = sync();

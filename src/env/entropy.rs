@@ -7,7 +7,7 @@ use std::fmt::Debug;
 pub trait Entropy: Debug + Send + Sync + 'static {
     fn next_u64(&self) -> u64;
 
-    /// A positive id below 2^63, never 0.
+    /// Returns a random id above 0 and below 2^63.
     fn positive_id(&self) -> i64 {
         loop {
             let id = i64::try_from(self.next_u64() >> 1).unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Reads small files that users name: settings, keys, templates. It must not know their formats.
+//! Reads small files whose paths users supply: settings, keys, templates. It must not know their formats.
 //!
 //! Invariant: naming a huge or endless file by mistake gives an error, and never exhausts memory.
 

@@ -1,6 +1,6 @@
-//! Clocks, randomness, small files, tasks and their signals (rank 0): the only place that reads a real clock or random
-//! generator and the only one that spawns. Everything else is handed a `Clock`, an `Entropy` or a
-//! `TaskSet`, so that simulation can hand it others. It must not know anything else of ours.
+//! Clocks, randomness, small files, tasks and their signals (rank 0). This is the only module that reads a real clock
+//! or random generator, and the only one that spawns tasks. Other code is given a `Clock`, an `Entropy` or a `TaskSet`,
+//! so that a simulation can substitute its own. It must not know any other module of ours.
 
 pub mod clock;
 pub mod courtesy;

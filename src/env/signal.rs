@@ -1,15 +1,15 @@
-//! A word left for one waiter, without a lock: every event of every watch passes here. It must not know what
-//! the word is about.
+//! A notification for a single waiter. It is lock-free because every event of every watch passes through it. It must
+//! not know what the notification is about.
 //!
-//! Invariant: who hears it sees all that any of its givers did before, also of those whose word was not the last.
+//! Invariant: the woken waiter sees everything that any notifier did before notifying, not only the last notifier.
 
 use futures_util::task::AtomicWaker;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 
-/// Given before anyone waits, it is kept; given several times, it is heard once. For one waiter at a time:
-/// a second would take the first one's place.
+/// A notification that is kept until someone waits for it. Several notifications merge into one. It supports one waiter
+/// at a time: a second would replace the first.
 #[derive(Debug, Default)]
 pub struct Signal {
     given: AtomicBool,
@@ -18,19 +18,19 @@ pub struct Signal {
 
 impl Signal {
     pub fn give(&self) {
-        // Not a store: that would hide from the waiter what an earlier giver did.
+        // A plain store would hide an earlier notifier's writes from the waiter.
         self.given.swap(true, Ordering::Release);
         self.waiter.wake();
     }
 
-    /// May be dropped and asked for again: nothing is lost.
+    /// Waits for the signal. Cancel-safe: dropping the future does not lose a notification.
     pub async fn heard(&self) {
         poll_fn(|cx| {
             if self.take() {
                 return Poll::Ready(());
             }
             self.waiter.register(cx.waker());
-            // It may have been given before the waiter was known.
+            // The signal may have been given before the waker was registered.
             if self.take() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;

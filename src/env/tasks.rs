@@ -1,4 +1,4 @@
-//! The one spawner. Every background task is named, owned here, and ends when the set is stopped.
+//! The only place that spawns tasks. Every background task has a name, is owned here, and ends when the set is stopped.
 
 use super::courtesy::lower_priority;
 use std::any::Any;
@@ -21,13 +21,13 @@ impl TaskSet {
         Self::default()
     }
 
-    /// Cancelled when shutdown begins: streams, waits and loops select on it.
+    /// Returns the token that is cancelled when shutdown begins. Streams, waits and loops select on it.
     #[must_use]
     pub fn stopping(&self) -> &CancellationToken {
         &self.stopping
     }
 
-    /// Runs `task` to its own end; it must watch `stopping` if it can last.
+    /// Runs `task` to completion. A long-running task must watch `stopping` itself.
     pub fn spawn<F>(&self, name: &'static str, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -67,14 +67,14 @@ impl TaskSet {
         result.downcast().ok().map(|result| *result)
     }
 
-    /// As `blocking`, on a thread of its own and of a low priority, which threads that it starts have for as long as
-    /// they live. It should call `give_way` often.
+    /// Like `blocking`, but runs `work` on a new low-priority thread. Threads that it starts keep that priority for
+    /// life. `work` should call `give_way` often.
     pub async fn background<T, F>(&self, name: &'static str, work: F) -> Option<T>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        // Waited for on the pool: time that is simulated stands still meanwhile, as it does for all that blocks.
+        // Join the thread on the blocking pool, so that simulated time pauses as it does for all blocking work.
         let outcome = self.blocking(move || {
             let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
                 lower_priority();
@@ -91,7 +91,7 @@ impl TaskSet {
         outcome.await.flatten()
     }
 
-    /// Signals every task and waits for them, at most `within`. True if all have ended.
+    /// Signals every task to stop and waits for at most `within`. Returns true if all of them ended.
     pub async fn stop(&self, within: Duration) -> bool {
         self.stopping.cancel();
         self.tracker.close();

@@ -1,4 +1,5 @@
-//! What openraft names of `base2histogram`, without its tables and counts: see this folder's `Cargo.toml`.
+//! Stubs for the items of `base2histogram` that openraft uses. They have no tables and count nothing. See this folder's
+//! `Cargo.toml`.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -22,7 +23,7 @@ impl<T> Histogram<T> {
     }
 }
 
-/// Of no samples.
+/// Percentiles of an empty histogram, since nothing is recorded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PercentileStats {
     pub samples: u64,

@@ -1,7 +1,9 @@
-//! Users, roles, permissions and tokens, as commands change them and refusals speak of them.
+//! Users, roles, permissions and tokens: the commands that change them, and the errors about them.
 //!
-//! Invariants: no secret is here: a password is its salted hash, a token the hash of what its client
-//! holds, and not even those are shown by `Debug`; one range type serves keys and permissions.
+//! Invariants:
+//! - These types hold no secrets. A password is stored as its salted hash and a token as its hash, and `Debug` hides
+//!   even those.
+//! - Keys and permissions use the same range type.
 
 use super::{KeyRange, LeaseId, NamespaceId};
 use serde::{Deserialize, Serialize};
@@ -10,17 +12,17 @@ use thiserror::Error;
 
 /// The role that may do everything, and the user that must have it while authentication is on.
 pub const ROOT: &str = "root";
-/// A ready role from feature level 4 on: `operator` without the rights to add members and to change their addresses.
+/// A built-in role from feature level 4 on: `operator` without the rights to add members or change their addresses.
 pub(crate) const ON_CALL: &str = "on-call";
 
-/// Roles that are always there, from their feature level on, unless there was one of that name before.
+/// Built-in roles. Each exists from its feature level on, unless a role with that name had already been created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadyRole {
-    /// Reads everything, hidden keys too.
+    /// May read everything, including hidden keys.
     Reader,
-    /// Takes backups, which hold everything.
+    /// May take backups, which contain all data.
     Backup,
-    /// Looks after the members. This amounts to root, because a member that it adds gets all data.
+    /// May manage members. This amounts to root, because a member that it adds receives all data.
     Operator,
 }
 
@@ -58,7 +60,7 @@ impl ReadyRole {
     }
 }
 
-/// A salted hash, as text that names its method and cost.
+/// A salted password hash, as text that includes the algorithm and its cost.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PasswordHash(String);
 
@@ -80,7 +82,7 @@ impl fmt::Debug for PasswordHash {
     }
 }
 
-/// The SHA-256 of what a client shows.
+/// The SHA-256 of the token that a client presents.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TokenHash([u8; 32]);
 
@@ -101,7 +103,7 @@ impl TokenHash {
         first.iter().fold(0, |id, byte| id << 8 | KeyId::from(*byte))
     }
 
-    /// The smallest of this id.
+    /// Returns the smallest hash that has this id.
     #[must_use]
     pub fn first_of(id: KeyId) -> Self {
         let mut hash = [0; 32];
@@ -135,19 +137,20 @@ impl Access {
     }
 }
 
-/// What a role allows on one range of keys. Like any range, it reaches hidden keys only from below their prefix.
+/// The access that a role has to one key range. Like any range, it covers hidden keys only if it starts inside the
+/// hidden prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Permission {
     pub range: KeyRange,
     pub access: Access,
 }
 
-/// Variants are only ever appended.
+/// A change to users, roles or tokens. New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthCommand {
     Enable,
     Disable,
-    /// Without a password nobody can authenticate as this user by one.
+    /// Adds a user. A user without a password cannot log in by password.
     UserAdd {
         name: String,
         password: Option<PasswordHash>,
@@ -181,48 +184,49 @@ pub enum AuthCommand {
         role: String,
         range: KeyRange,
     },
-    /// The member that proposes this has checked the password that the user had since `since`.
+    /// Issues a token. The proposing member has verified the password that the user has had since revision `since`.
     TokenIssue {
         hash: TokenHash,
         user: String,
         since: i64,
         ttl_ms: u64,
     },
-    /// These tokens have been used: each has its whole TTL from now on.
+    /// Restarts the full TTL of tokens that have been used.
     TokensRenew {
         hashes: Vec<TokenHash>,
     },
-    /// Log time goes on where nothing else is written, and what has run out is removed.
+    /// Removes expired tokens. It also advances log time when nothing else is being written.
     TokensExpire,
-    /// All of these, or none: no token's issue, use or end is among them, and they do not nest.
+    /// Applies all of these changes or none. They cannot issue, renew or end a token, and cannot contain another `All`.
     All {
         changes: Vec<AuthCommand>,
     },
-    /// For a program that has no password: it counts as the user until it ends, is revoked, or the user's password changes.
+    /// Creates a named token, for a program that has no password. It acts as the user until it expires or is revoked,
+    /// or the user's password changes.
     KeyCreate {
         hash: TokenHash,
         name: String,
         user: String,
-        /// `None`: it does not end by itself.
+        /// `None` means that the token never expires.
         ttl_ms: Option<u64>,
     },
     KeyDelete {
         id: KeyId,
     },
-    /// Whoever has it is done with it.
+    /// Revokes a token at the request of its holder.
     TokenEnd {
         hash: TokenHash,
     },
 }
 
 impl AuthCommand {
-    /// The changes in an `All`, or else the command itself.
+    /// Returns the changes in an `All`, or else the command itself.
     pub(crate) fn list_changes(&self) -> &[Self] {
         if let Self::All { changes } = self { changes } else { std::slice::from_ref(self) }
     }
 }
 
-/// What a named token is revoked by: the beginning of its hash.
+/// The id by which a named token is revoked: the first eight bytes of its hash.
 pub type KeyId = u64;
 
 /// One right that a request needs.
@@ -230,32 +234,33 @@ pub type KeyId = u64;
 pub enum Need {
     Read(KeyRange),
     Write(KeyRange),
-    /// To attach keys to this lease, to renew or to end it: for what is attached to it goes with it. Who was granted
-    /// it may; others by their right to write every key on it, of which there must be one.
+    /// The right to attach keys to this lease, renew it or revoke it. It is checked because attached keys are deleted
+    /// with the lease. The lease's owner has it. Others need write access to every attached key, and there must be at
+    /// least one.
     Lease(LeaseId),
-    /// To grant a lease, and whatever else anybody may who is somebody.
+    /// The right to grant a lease, or to do anything else that every authenticated user may do.
     Grant,
-    /// To change the store as a whole.
+    /// The right to change the store as a whole.
     Administer,
-    /// To see all keys attached to this lease.
+    /// The right to see all keys attached to this lease.
     LeaseKeys(LeaseId),
-    /// To see this user.
+    /// The right to see this user.
     User(String),
-    /// To see this role.
+    /// The right to see this role.
     Role(String),
-    /// To see that there is this lease, and what it is called: for who was granted it, and who may read or write
-    /// every key on it.
+    /// The right to see that this lease exists, and its name. The lease's owner has it, and so does a caller that may
+    /// read or write every attached key.
     Session(LeaseId),
-    /// To change members and who leads, and to look at how they are.
+    /// The right to change membership and leadership, and to inspect the members' status.
     Operate,
-    /// To take a backup.
+    /// The right to take a backup.
     Backup,
-    /// To do anything in a namespace other than the default one.
+    /// The right to do anything at all in a namespace other than `default`.
     Namespace(NamespaceId),
 }
 
 impl Need {
-    /// The word for it, as problems name it.
+    /// Returns the action's name as it appears in error responses.
     #[must_use]
     pub fn action(&self) -> &'static str {
         match self {
@@ -316,7 +321,7 @@ pub enum AuthRefusal {
 }
 
 impl AuthRefusal {
-    /// Whether this is a limit that waiting does not lift. The tokens of log-ins expire by themselves.
+    /// Returns whether this is a limit that waiting does not lift. The token limit is not, since login tokens expire.
     pub(crate) fn is_lasting_limit(&self) -> bool {
         matches!(self, Self::TooMany { of, .. } if of != "tokens")
     }

@@ -1,20 +1,21 @@
-//! Who asks. Travels inside every proposal, because rights are decided in apply.
+//! The identity of a request's caller. Every proposal carries it, because permissions are checked during apply.
 
 use super::NamespaceId;
 use super::namespace::DEFAULT_ID;
 use serde::{Deserialize, Serialize};
 
-/// The identity behind a request. With authorisation off everybody is `Anonymous`.
+/// The identity behind a request. With authentication off, every client is `Anonymous`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Caller {
     #[default]
     Anonymous,
     /// The cluster itself: lease expiry, automatic compaction.
     System,
-    /// A user of `default`. The log tells it apart from `Tenant`; code should use `Caller::user` and `Caller::account`.
+    /// A user of `default`. The log encodes it differently from `Tenant`. Use `Caller::user` and `Caller::account`,
+    /// which hide the difference.
     User { name: String, auth_revision: i64 },
-    /// Somebody whom an identity provider knows, with the roles that this gives. Only from the feature level on that has
-    /// owners of leases.
+    /// A user authenticated by an identity provider, with the roles that this gives them. Only used from the feature
+    /// level that introduced lease owners.
     External { name: String, roles: Vec<String> },
     /// A user of any other namespace.
     Tenant { namespace: NamespaceId, name: String, auth_revision: i64 },

@@ -1,9 +1,8 @@
-//! Claims: what locks, semaphores and elections have in common. A claim is a key
-//! `_tenure/<kind>/<escaped name>/<lease in hex>`, attached to its lease; its create revision is its
-//! fencing token, and the claims of a name queue in the order of their tokens. This is the layout of
-//! etcd's concurrency package, so that both exclude each other.
+//! Claims, the mechanism behind locks, semaphores and elections. A claim is a key `_tenure/<kind>/<escaped name>/<lease
+//! in hex>` attached to its lease. Its create revision is its fencing token, and the claims on a name queue in token
+//! order. etcd's concurrency package uses the same layout, so its locks and ours exclude each other.
 //!
-//! Invariant: no name's claims lie below the prefix of another name: `/` is escaped in names.
+//! Invariant: one name's claims never fall under another name's prefix, because `/` is escaped in names.
 
 use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
 use bytes::Bytes;
@@ -18,7 +17,7 @@ pub enum ClaimKind {
 }
 
 impl ClaimKind {
-    /// As it stands in keys and paths.
+    /// Returns the plural form that keys and paths use.
     #[must_use]
     pub fn plural(self) -> &'static str {
         match self {
@@ -37,14 +36,14 @@ impl ClaimKind {
         }
     }
 
-    /// What the keys of all names of this kind begin with.
+    /// Returns the key prefix shared by all names of this kind.
     #[must_use]
     pub fn root(self) -> Vec<u8> {
         [HIDDEN_PREFIX, self.plural().as_bytes(), b"/"].concat()
     }
 }
 
-/// A lock, semaphore or election by kind and name.
+/// Identifies a lock, semaphore or election.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClaimName {
     pub kind: ClaimKind,
@@ -63,7 +62,7 @@ impl ClaimName {
         Self { kind, name: name.into() }
     }
 
-    /// The key without a claim behind it; a semaphore's limit is stored here.
+    /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
     #[must_use]
     pub fn base(&self) -> Bytes {
         let mut key = self.kind.root();
@@ -77,13 +76,14 @@ impl ClaimName {
         prefix
     }
 
-    /// All claims of this name.
+    /// Returns the key range of all claims on this name.
     #[must_use]
     pub fn claims(&self) -> KeyRange {
         KeyRange::prefix(self.prefix())
     }
 
-    /// The claim of one lease. Written as etcd's clients do: hexadecimal without leading zeros.
+    /// Returns the key of a lease's claim. The lease id is hexadecimal without leading zeros, as etcd's clients write
+    /// it.
     #[must_use]
     pub fn claim(&self, lease: LeaseId) -> Bytes {
         let mut key = self.prefix();
@@ -91,8 +91,8 @@ impl ClaimName {
         key.into()
     }
 
-    /// The name that a key below the kind's root belongs to, and what follows its slash: nothing for
-    /// `base`. `None` for keys that this layout does not make.
+    /// Splits a key under the kind's root into its name and the part after the slash. That part is `None` for the
+    /// `base` key. Returns `None` for keys that do not follow this layout.
     #[must_use]
     pub fn of_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
         let rest = key.strip_prefix(&kind.root()[..])?;
@@ -104,7 +104,7 @@ impl ClaimName {
     }
 }
 
-/// `%` and `/` are escaped, in one way only, so that different names are different keys.
+/// Escapes `%` and `/`. There is only one encoding, so different names get different keys.
 fn escape(name: &str, key: &mut Vec<u8>) {
     for byte in name.bytes() {
         match byte {
@@ -115,29 +115,29 @@ fn escape(name: &str, key: &mut Vec<u8>) {
     }
 }
 
-/// Leniently: what another client wrote with other escapes still has a name.
+/// Reverses `escape`. It is lenient, so a key that another client escaped differently still has a name.
 fn unescape(escaped: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(escaped).ok()?;
     Some(text.replace("%2F", "/").replace("%25", "%"))
 }
 
-/// A demand that a claim still holds: checked in the same apply as what it guards.
+/// A condition that a claim is still held. It is checked in the same apply as the command that it guards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
     pub of: ClaimName,
     pub token: Revision,
 }
 
-/// How many permits of a semaphore a claim asks for: its value as decimal text; what says nothing
-/// sensible, such as a foreign client's empty value, asks for one.
+/// Returns how many semaphore permits a claim asks for, which its value holds as decimal text. Any other value, such as
+/// the empty one of a third-party client, asks for one permit.
 #[must_use]
 pub fn permits(value: &[u8]) -> u64 {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     number.filter(|permits| *permits > 0).unwrap_or(1)
 }
 
-/// How many of a name's claims, sorted by token, hold it. Whoever waits is passed by nobody: a claim
-/// for many permits is not starved by later ones for few.
+/// Returns how many claims at the front of the queue are holders. `sorted` must be in token order. A waiting claim is
+/// never overtaken, so later small claims cannot starve one that needs many permits.
 #[must_use]
 pub fn holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
     holders_by_permits(of, limit, sorted.iter().map(|claim| permits(&claim.value)))

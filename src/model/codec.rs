@@ -1,16 +1,16 @@
-//! The versioned bytes of what is logged or stored: one version byte, then `postcard`.
+//! The encoding of logged and stored values: one version byte, then `postcard`.
 
 use super::Fault;
 use serde::{Serialize, de::DeserializeOwned};
 
 const VERSION: u8 = 1;
 
-/// Encodes a value of the model. Cannot fail for plain data; a failure is a fault of ours.
+/// Encodes a model value. This cannot fail for plain data, so an error is a bug.
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Fault> {
     postcard::to_extend(value, vec![VERSION]).map_err(|error| Fault::Invariant(format!("encode: {error}")))
 }
 
-/// Decodes what `encode` made; trailing bytes, a foreign version or damage are faults.
+/// Decodes the output of `encode`. Trailing bytes, an unknown version and corruption are faults.
 pub fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, Fault> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => match postcard::take_from_bytes(rest) {

@@ -1,4 +1,4 @@
-//! What is asked: commands, the proposal that carries one, and the batch that is one log entry.
+//! Commands, the proposal that carries a command, and the batch of proposals that forms one log entry.
 
 use super::namespace::DEFAULT_ID;
 use super::{
@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 /// One Raft log entry: many proposals at one log time. Encoded once by the proposer (`codec`).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Log time in ms: apply uses `max(last, this)`. Everything that is decided by time is decided by it.
+    /// Log time in ms. Apply uses `max(last, this)`, and bases every time-dependent decision on it.
     pub proposed_at_ms: u64,
-    /// The leader's wall clock in ms since 1970, for display and audit; decides nothing.
+    /// The leader's wall clock in ms since 1970. Only used for display and audit.
     pub wall_ms: u64,
     pub proposals: Vec<Proposal>,
 }
@@ -31,18 +31,19 @@ pub struct Idempotency {
     pub fingerprint: [u8; 16],
 }
 
-/// Variants are only ever appended; an unknown one in the log is a fault, never skipped.
+/// An operation on the replicated state. New variants must be appended. An unknown variant in the log is a fault, and
+/// is never skipped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     Txn(Txn),
-    /// Forget history up to and including what `revision` superseded.
+    /// Discards the versions that were superseded at or before `revision`.
     Compact {
         revision: Revision,
     },
     RaiseFeatureLevel {
         level: u32,
     },
-    /// The quota is replicated, because apply decides by it; the leader proposes its own setting.
+    /// Sets the quota. It is replicated because apply enforces it. The leader proposes its own setting.
     SetQuota {
         bytes: u64,
     },
@@ -54,78 +55,78 @@ pub enum Command {
         id: LeaseId,
         reason: super::DeleteReason,
     },
-    /// A grant with what people call the lease and what they note with it.
+    /// Grants a lease with a name and metadata.
     LeaseGrantLabelled {
         id: LeaseId,
         ttl_ms: u64,
         label: LeaseLabel,
     },
-    /// The leader found these leases run out. Refused unless `term` is the entry's own, so a former
-    /// leader ends nothing; a lease that was started again meanwhile is passed over.
+    /// Ends leases that the leader found expired. Rejected unless `term` is the entry's own term, so a former leader
+    /// cannot expire anything. A lease that has been restarted in the meantime is skipped.
     LeaseExpire {
         term: u64,
         leases: Vec<LeaseStart>,
     },
-    /// What is left of long leases, for the next leader. Refused and passed over like `LeaseExpire`.
+    /// Records the remaining time of long leases for the next leader. The term and generation checks of `LeaseExpire`
+    /// apply.
     LeaseCheckpoint {
         term: u64,
         leases: Vec<LeaseRemaining>,
     },
-    /// The first renewal after a checkpoint: the next leader must not go by the checkpoint.
+    /// Logs the first renewal after a checkpoint, so that the next leader ignores that checkpoint.
     LeaseRenew {
         id: LeaseId,
     },
-    /// Gives an existing key a TTL, or starts the one it has again, without a revision. `id` is for a
-    /// new implicit lease.
+    /// Gives an existing key a TTL, or restarts its TTL, without creating a revision. `id` is used if a new implicit
+    /// lease is needed.
     TtlSet {
         key: Bytes,
         id: LeaseId,
         ttl_ms: u64,
     },
-    /// Takes a key off its lease, without a revision.
+    /// Detaches a key from its lease without creating a revision.
     TtlClear {
         key: Bytes,
     },
-    /// Any other command, only if all these claims still hold. Around the command, so that nothing
-    /// nested in it can be reached without the fences.
+    /// Runs another command only if all these claims are still held. It wraps the command, so that no nested operation
+    /// can bypass the fences.
     Fenced {
         fences: Vec<Fence>,
         command: Box<Command>,
     },
-    /// The staged backup of this digest takes the place of the whole state. Alone in its log entry; its
-    /// file is not part of the log.
+    /// Replaces the whole state with the staged backup that has this digest. It is the only command in its log entry.
+    /// The backup file is not part of the log.
     Restore {
         digest: [u8; 32],
     },
     /// A change of users, roles or tokens.
     Auth(AuthCommand),
-    /// The longest value that may be written. Replicated, because apply decides by it; the leader proposes what
-    /// it takes itself.
+    /// Sets the maximum size of a value. It is replicated because apply enforces it. The leader proposes its own limit.
     SetValueLimit {
         bytes: u64,
     },
-    /// Makes keys what they were, atomically, unless somebody has changed them meanwhile.
+    /// Atomically restores keys to earlier values, unless they have changed in the meantime.
     Revert(Revert),
-    /// A command of another namespace than the default one. Outermost, so that none concerns two.
+    /// A command for a namespace other than `default`. It is always outermost, so no command spans two namespaces.
     In {
         namespace: NamespaceId,
         command: Box<Command>,
     },
-    /// Makes or ends a namespace, or changes its limits.
+    /// Creates or deletes a namespace, or changes its limits.
     Namespace(NamespaceCommand),
-    /// What the namespace that this is applied to may have.
+    /// Sets the limits of the namespace that it is applied to.
     SetLimits(NamespaceLimits),
 }
 
-/// What was found out before it was proposed: apply reads no old values.
+/// A revert that was planned before it was proposed, so that apply does not have to read old values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revert {
-    /// What was looked at. No change in it since `seen` is allowed, but of keys that hang on leases.
+    /// The range that was compared. It must not have changed since `seen`, except for keys attached to leases.
     pub range: KeyRange,
     pub seen: Revision,
-    /// Keys that hang on leases count like others.
+    /// Whether keys attached to leases are treated like any other key.
     pub leased: bool,
-    /// In key order, each in the range.
+    /// The keys to change, in key order. All are inside `range`.
     pub changes: Vec<Reverted>,
 }
 
@@ -137,19 +138,19 @@ pub struct Reverted {
 }
 
 impl Command {
-    /// For a namespace, which the default one need not be named for.
+    /// Addresses the command to a namespace. Commands for `default` are not wrapped.
     #[must_use]
     pub fn within(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, command: Box::new(self) } }
     }
 
-    /// In which namespace it is done.
+    /// Returns the namespace that the command runs in.
     #[must_use]
     pub fn namespace(&self) -> NamespaceId {
         if let Self::In { namespace, .. } = self { *namespace } else { DEFAULT_ID }
     }
 
-    /// Whether it concerns no more keys than it names.
+    /// Returns whether the command touches only the keys that it names individually.
     #[must_use]
     pub fn is_brief(&self) -> bool {
         match self {
@@ -194,7 +195,7 @@ pub struct LeaseLabel {
     pub metadata: Option<Bytes>,
 }
 
-/// A lease as it was started: `generation` is another after each grant, logged renewal or new TTL.
+/// Identifies one run of a lease's TTL. `generation` changes with each grant, logged renewal or new TTL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseStart {
     pub id: LeaseId,
@@ -216,8 +217,8 @@ pub struct Txn {
     pub failure: Vec<Op>,
 }
 
-/// Holds if it holds for every key in the range; a missing key compares as version, revisions and
-/// lease 0, and false for a value.
+/// A condition that must hold for every key in the range. For a missing key, the version, revisions and lease are 0,
+/// and a value comparison is false.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Compare {
     pub range: KeyRange,
@@ -226,7 +227,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    /// That the fence's claim holds.
+    /// Returns a compare that checks that the fence's claim is held.
     #[must_use]
     pub fn holder(fence: Fence) -> Self {
         Self { range: fence.of.claims(), op: CompareOp::Equal, target: CompareTarget::Holder(fence) }
@@ -250,8 +251,8 @@ pub enum CompareTarget {
     ModRevision(Revision),
     Value(Bytes),
     Lease(LeaseId),
-    /// Of a name's claims as a whole: the one with this token holds, and its lease lives. The range is
-    /// that of the claims, the operator is not looked at.
+    /// True if the claim with this token is a holder and its lease is alive. The range must be that of the name's
+    /// claims. The operator is ignored.
     Holder(Fence),
 }
 
@@ -263,8 +264,8 @@ pub enum Op {
         prev_kv: bool,
     },
     Range(RangeOp),
-    /// Add to a decimal int64; `initial` is the value before the first add. Bounds fail with
-    /// `OutOfRange` and abort the transaction, or clamp.
+    /// Adds to a decimal int64. `initial` is the value before the first add. A result outside the bounds is either
+    /// clamped, or aborts the transaction with `OutOfRange`.
     Add {
         key: Bytes,
         by: i64,
@@ -282,15 +283,15 @@ pub enum Op {
         lease: LeaseChoice,
     },
     Txn(Box<Txn>),
-    /// Take `cost` permits of a rate limit at the batch's log time; 0 only looks, and writes nothing. What
-    /// is stored expires by the implicit lease `lease` once the limit is full again.
+    /// Takes `cost` permits from a rate limit at the batch's log time. A cost of 0 only reads. The stored state is
+    /// attached to the implicit lease `lease`, which expires once the limit has refilled.
     RateTake {
         key: Bytes,
         rate: Rate,
         cost: u64,
         lease: LeaseId,
     },
-    /// Grants a lease for a key that a later operation attaches to it; it ends with its last key.
+    /// Grants a lease that a later operation attaches a key to. The lease ends when its last key is gone.
     Session {
         id: LeaseId,
         ttl_ms: u64,
@@ -302,7 +303,7 @@ pub enum Op {
 pub struct PutOp {
     pub key: Bytes,
     pub value: Bytes,
-    /// As declared by the client; `None` is undeclared.
+    /// The content type that the client declared, if any.
     pub content_type: Option<String>,
     pub lease: LeaseChoice,
     pub prev_kv: bool,
@@ -312,25 +313,25 @@ pub struct PutOp {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseChoice {
-    /// No lease; a former attachment is dropped.
+    /// Detaches the key from any lease.
     #[default]
     Detach,
-    /// Keep what is attached now.
+    /// Keeps the key's current lease.
     Keep,
-    /// Attach to this lease, which must exist.
+    /// Attaches the key to this lease, which must exist.
     Attach(LeaseId),
-    /// An implicit lease of this one key: granted with `id` and attached in the same command.
+    /// Grants an implicit lease with `id` for this key alone, and attaches the key in the same command.
     Implicit { id: LeaseId, ttl_ms: u64 },
-    /// Keep what is attached now, as etcd's `ignore_lease`: the key must exist.
+    /// Keeps the current lease, like etcd's `ignore_lease`. The key must exist.
     KeepOfExisting,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RangeOp {
     pub range: KeyRange,
-    /// 0 reads the newest revision; inside a transaction, with the transaction's own writes.
+    /// The revision to read at. 0 reads the newest, including the enclosing transaction's own writes.
     pub revision: Revision,
-    /// 0 is no limit.
+    /// The maximum number of keys to return. 0 means no limit.
     pub limit: u64,
     /// The reply ends once keys and values pass this many bytes, with at least one entry; 0 is no limit.
     pub bytes_max: u64,
@@ -345,7 +346,7 @@ pub struct RangeOp {
 }
 
 impl RangeOp {
-    /// The newest state of `range`, by key, whole.
+    /// Returns a read of all of `range` at the newest revision, in key order.
     #[must_use]
     pub fn newest(range: KeyRange) -> Self {
         Self {

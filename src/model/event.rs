@@ -1,4 +1,4 @@
-//! What watchers are told: one event per key and revision.
+//! The events that watchers receive: one per key and revision.
 
 use super::{KeyValue, Revision};
 use serde::{Deserialize, Serialize};
@@ -23,32 +23,32 @@ pub enum EventKind {
 pub struct Event {
     pub kind: EventKind,
     pub kv: KeyValue,
-    /// The key's former state; `None` if there was none.
+    /// The key's previous version, if there was one.
     pub prev: Option<PrevRef>,
 }
 
-/// Where the former state is found: values are fetched only for watchers that ask for them.
+/// The location of a key's previous version. Its value is only fetched for watchers that ask for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PrevRef {
     pub main: Revision,
     pub sub: u32,
 }
 
-/// A stretch of history, of the keys that were asked for.
+/// A page of history, filtered to the requested keys.
 #[derive(Debug, Clone, Default)]
 pub struct EventPage {
-    /// Each with all its events of these keys, and none without any.
+    /// The revisions that changed the requested keys, each with all of its matching events.
     pub revisions: Vec<RevisionEvents>,
-    /// Everything of these keys up to this revision is told; go on after it.
+    /// The page is complete up to and including this revision. Continue after it.
     pub upto: Revision,
 }
 
-/// Who made a revision, and when. What former releases stored says neither.
+/// The author and time of a revision. Revisions stored by earlier releases have neither.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// Log time, which never goes back; 0 if it is not known.
+    /// Log time, which never goes backwards. 0 if unknown.
     pub at_ms: u64,
-    /// `None` also if it was nobody: a lease's end, or a request without a user.
+    /// The user who made the change. `None` if unknown or if there was none, as for an expiry or an anonymous request.
     pub author: Option<Arc<str>>,
 }
 

@@ -1,5 +1,7 @@
-//! The three kinds of failure: rejected (the caller's doing, decided deterministically),
-//! unavailable (try elsewhere or later, with what is known of the write), fault (this member is broken).
+//! The three kinds of failure:
+//! - Rejected: caused by the request, and decided deterministically.
+//! - Unavailable: retry later or on another member. The error says whether the write may have happened.
+//! - Fault: this member is broken.
 
 use super::{AuthRefusal, ClaimName, LeaseId, Need, Revision};
 use bytes::Bytes;
@@ -31,7 +33,7 @@ impl Failure {
         }
     }
 
-    /// Unavailable, and certain that nothing was proposed.
+    /// Returns an `Unavailable` failure for a request that was certainly not proposed.
     #[must_use]
     pub fn not_proposed(why: Why) -> Self {
         Self::Unavailable { why, outcome: Outcome::NotProposed }
@@ -50,7 +52,7 @@ impl From<Fault> for Failure {
     }
 }
 
-/// Whether an unavailable write may have happened.
+/// Whether a write that failed as `Unavailable` may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     NotProposed,
@@ -85,7 +87,7 @@ pub enum Why {
     Unaudited,
 }
 
-/// Deterministic refusals: part of the replicated answer, or of validation before it.
+/// A deterministic rejection, made either during apply or by validation before the request is proposed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 pub enum Rejection {
     #[error("revision {requested} has been compacted, the oldest readable one is {compacted}")]
@@ -172,7 +174,7 @@ fn silence(reachable: &bool) -> &'static str {
     if *reachable { "" } else { " and cannot be reached: is it running, and is its peer URL right?" }
 }
 
-/// Who holds instead of a fenced-off claim.
+/// The current holder, reported when a fence check fails.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     pub token: Revision,
@@ -195,7 +197,7 @@ pub enum TooMany {
     Namespaces,
 }
 
-/// Storage errors, checksum mismatches, violated invariants: logged once, then the process ends.
+/// A storage error, checksum mismatch or violated invariant. It is logged once, and then the process exits.
 #[derive(Debug, Clone, Error)]
 pub enum Fault {
     #[error("{context}: {message}")]

@@ -1,16 +1,17 @@
-//! Keys are bytes; a `KeyRange` is the one interval type for reads, deletes, watches and rights.
+//! Keys and key ranges. Keys are bytes. `KeyRange` is the only interval type for reads, deletes, watches and
+//! permissions.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Keys of locks, elections, semaphores, rate limits and namespaces live below this prefix.
-/// A range sees them only when its start lies below the prefix too (`KeyRange::visible_parts`).
+/// The prefix of the keys of locks, elections, semaphores, rate limits and namespaces. A range includes these keys only
+/// if its start also has this prefix (`KeyRange::visible_parts`).
 pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
-/// From feature level 4 on, a put of a number to this key is written at that revision, if it lies ahead.
+/// From feature level 4 on, putting a number to this key makes the store jump to that revision, if it is in the future.
 pub const REVISION_KEY: &str = "_tenure/revision";
 /// From feature level 4 on, a role with a rule to write exactly this key may compact.
 pub const COMPACT_KEY: &str = "_tenure/compact";
-/// Rate limits are stored below this prefix.
+/// Rate limits are stored under this prefix.
 pub const RATE_LIMIT_PREFIX: &str = "_tenure/ratelimits/";
 const HIDDEN_END: &[u8] = b"_tenure0";
 
@@ -22,7 +23,7 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
-    /// Just `key`.
+    /// Returns the range that contains only `key`.
     #[must_use]
     pub fn key(key: impl Into<Bytes>) -> Self {
         let start: Bytes = key.into();
@@ -32,7 +33,7 @@ impl KeyRange {
         Self { start, end: Some(end.into()) }
     }
 
-    /// Every key that begins with `prefix`; the empty prefix is every key.
+    /// Returns the range of all keys that begin with `prefix`. An empty prefix matches every key.
     #[must_use]
     pub fn prefix(prefix: impl Into<Bytes>) -> Self {
         let start: Bytes = prefix.into();
@@ -45,7 +46,7 @@ impl KeyRange {
         Self { start: Bytes::new(), end: None }
     }
 
-    /// The key itself when the range holds exactly one possible key.
+    /// Returns the key if the range can contain only that one key.
     #[must_use]
     pub fn single_key(&self) -> Option<&Bytes> {
         let end = self.end.as_ref()?;
@@ -58,14 +59,14 @@ impl KeyRange {
         key >= &self.start[..] && self.end.as_ref().is_none_or(|end| key < &end[..])
     }
 
-    /// True when no key can be inside.
+    /// Returns whether the range cannot contain any key.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| end[..] <= self.start[..])
     }
 
-    /// What of this range its caller gets to see: a range that starts below `HIDDEN_PREFIX` sees
-    /// that key space, any other has it cut out. At most two parts, in key order, none empty.
+    /// Returns the parts of this range that its caller can see. Hidden keys are cut out unless the range's start begins
+    /// with `HIDDEN_PREFIX`. There are at most two parts, in key order, and none is empty.
     #[must_use]
     pub fn visible_parts(&self) -> Vec<KeyRange> {
         if self.is_empty() {
@@ -82,14 +83,14 @@ impl KeyRange {
         [below, above].into_iter().filter(|part| !part.is_empty()).collect()
     }
 
-    /// True when `key` is in the range and not cut out by the hidden prefix.
+    /// Returns whether `key` is in the range and is not cut out as a hidden key.
     #[must_use]
     pub fn shows(&self, key: &[u8]) -> bool {
         self.contains(key) && (!key.starts_with(HIDDEN_PREFIX) || self.start.starts_with(HIDDEN_PREFIX))
     }
 }
 
-/// What the ranges show, each key in exactly one of the answered ones, in key order.
+/// Merges the visible parts of `ranges` into disjoint ranges, in key order.
 #[must_use]
 pub fn union(ranges: &[KeyRange]) -> Vec<KeyRange> {
     let mut parts: Vec<KeyRange> = ranges.iter().flat_map(KeyRange::visible_parts).collect();
@@ -97,7 +98,8 @@ pub fn union(ranges: &[KeyRange]) -> Vec<KeyRange> {
     let mut union: Vec<KeyRange> = Vec::with_capacity(parts.len());
     for part in parts {
         match union.last_mut() {
-            // Ranges that only touch stay apart: joined, one from below would hide what one above shows.
+            // Adjacent ranges are not merged: a range starting before the hidden prefix would hide the keys that the
+            // next one shows.
             Some(last) if last.end.as_ref().is_none_or(|end| part.start < *end) => {
                 let further = last.end.is_some() && (part.end.is_none() || part.end > last.end);
                 if further {
@@ -110,7 +112,7 @@ pub fn union(ranges: &[KeyRange]) -> Vec<KeyRange> {
     union
 }
 
-/// The smallest key above every key with this prefix; `None` if there is none.
+/// Returns the smallest key greater than every key with this prefix, or `None` if there is none.
 #[must_use]
 pub fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
     let keep = prefix.iter().rposition(|byte| *byte != 0xff)?;

@@ -1,10 +1,10 @@
-//! The vocabulary (rank 0): what is said between the layers. Keys, revisions, events, commands,
-//! replies, failures, callers and limits.
+//! The data types that the layers share (rank 0): keys, revisions, events, commands, replies, failures, callers and
+//! limits.
 //!
-//! Invariants: plain data only, no I/O, no async, no clock, no hash-ordered maps. It must not know
-//! JSON field names, HTTP, protobuf, Raft's library or the storage engine. What is serialised here
-//! goes into the Raft log and into snapshots with `postcard`: fields are never reordered, enum
-//! variants are only ever appended, and `codec` puts a version byte in front.
+//! Invariants: plain data only, with no I/O, async, clock or hash-ordered maps. It must not know JSON field names,
+//! HTTP, protobuf, the Raft library or the storage engine. Types serialised here go into the Raft log and snapshots
+//! with `postcard`, so fields are never reordered and enum variants are only ever appended. `codec` puts a version byte
+//! in front.
 
 pub mod auth;
 pub mod caller;

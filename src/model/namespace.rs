@@ -1,39 +1,39 @@
-//! Namespaces: whole stores beside the default one, in the same log.
+//! Namespaces: complete stores that share one Raft log with the default store.
 
 pub use super::NamespaceId;
 use super::{Rejection, limits};
 use serde::{Deserialize, Serialize};
 
-/// The number and the name of the one that is always there.
+/// The id and name of the default namespace, which always exists.
 pub const DEFAULT_ID: NamespaceId = 0;
 pub const DEFAULT_NAME: &str = "default";
 
-/// By which a request may name its namespace, and a call of gRPC's as metadata.
+/// The HTTP header, or gRPC metadata key, that selects a request's namespace.
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
 /// Names the namespace of the caller's account, in a request that is about the cluster.
 pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
 
-/// What a namespace may have.
+/// The resource limits of a namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamespaceLimits {
-    /// Its quota.
+    /// The quota in bytes.
     pub bytes: u64,
     pub keys: Option<u64>,
     pub leases: Option<u64>,
-    /// How long history is kept; `None`: as the members are set to.
+    /// How long history is kept. `None` uses the members' setting.
     pub history_ms: Option<u64>,
-    /// Requests a second, and open watches, on each member.
+    /// Maximum requests per second, and maximum open watches, on each member.
     pub requests: Option<u64>,
     pub watches: Option<u64>,
 }
 
-/// Variants are only ever appended.
+/// A change to the set of namespaces. New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NamespaceCommand {
     Create {
         name: String,
         limits: NamespaceLimits,
-        /// Names by which its clients reach it.
+        /// The host names through which clients reach the namespace.
         hosts: Vec<String>,
     },
     Set {
@@ -46,10 +46,10 @@ pub enum NamespaceCommand {
     },
 }
 
-/// A name is a label of a host name, so that a host name can say which namespace is meant.
+/// Checks that a namespace name is a valid DNS label, so that a host name can select the namespace.
 ///
 /// # Errors
-/// `Invalid`, with what a name looks like.
+/// Returns `Invalid` with a description of valid names.
 pub fn check_name(name: &str) -> Result<(), Rejection> {
     let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_label = name.len() <= limits::NAMESPACE_NAME_BYTES_MAX
@@ -67,10 +67,10 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
     Err(Rejection::Invalid { field: "name".to_owned(), problem })
 }
 
-/// A host name as it is compared: in lower case, without a port.
+/// Checks that host names are in the form in which they are compared: lower case, without a port.
 ///
 /// # Errors
-/// `Invalid`, with what one looks like.
+/// Returns `Invalid` with a description of valid host names.
 pub fn check_hosts(hosts: &[String]) -> Result<(), Rejection> {
     let is_label = |label: &str| {
         let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);

@@ -1,4 +1,4 @@
-//! Where an entry stands in the Raft log, without Raft's library.
+//! The position of an entry in the Raft log, independent of the Raft library.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! What a rate limit is made of. The policy travels with each request; the store keeps what is used up.
+//! The parameters of a rate limit. Each request carries the policy, and the store only keeps how much has been used.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// From empty to full. `None` if it does not fit.
+    /// Returns the time to refill from empty to full, or `None` on overflow.
     #[must_use]
     pub fn refill_ns(self) -> Option<u64> {
         self.interval_ns.checked_mul(self.burst)

@@ -1,4 +1,4 @@
-//! Reads that page through the store: listings, a key's history, and what has changed.
+//! Paged reads: listings, a key's history, recent changes and diffs.
 
 use super::limits::LIST_PAGE_BYTES_MAX;
 use super::{DeleteReason, KeyRange, KeyValue, RangeSort, Revision, SortOrder, Stamp};
@@ -6,31 +6,31 @@ use bytes::Bytes;
 
 #[derive(Debug, Clone)]
 pub struct ListOp {
-    /// The whole range asked for: `count` speaks of it.
+    /// The whole requested range. `count` refers to this range, not to the page.
     pub range: KeyRange,
     /// Where this page starts (from a cursor): the first key at or after it; for a descending
     /// listing the first key strictly before it.
     pub resume: Option<Bytes>,
-    /// 0 is the newest.
+    /// The revision to read at. 0 means the newest.
     pub revision: Revision,
     pub limit: u64,
-    /// The page ends once keys and values pass this many bytes (at least one entry is given).
+    /// The page ends once keys and values exceed this many bytes. It always has at least one entry.
     pub bytes_max: usize,
     pub keys_only: bool,
     /// Also count the whole range.
     pub count: bool,
-    /// Only count.
+    /// Return only the count.
     pub count_only: bool,
     /// Group keys by the part up to the first delimiter after `prefix_len` bytes.
     pub delimiter: Option<Delimiter>,
     pub modified_after: Option<Revision>,
     pub order: SortOrder,
-    /// Other than `Key` cannot resume.
+    /// The sort field. Only listings sorted by `Key` can be resumed.
     pub sort: RangeSort,
 }
 
 impl ListOp {
-    /// The first page of a range as it is now, by its keys.
+    /// Returns a read of the first page of `range` at the newest revision, in key order.
     #[must_use]
     pub fn newest(range: KeyRange, limit: u64) -> Self {
         Self {
@@ -53,7 +53,7 @@ impl ListOp {
 #[derive(Debug, Clone)]
 pub struct Delimiter {
     pub bytes: Bytes,
-    /// Length of the listing's prefix: the delimiter is looked for behind it.
+    /// The length of the listing's prefix. The search for the delimiter starts after it.
     pub prefix_len: usize,
 }
 
@@ -65,7 +65,7 @@ pub struct ListPage {
     pub count: Option<u64>,
     /// Where the next page resumes; `None` at the end.
     pub next: Option<Bytes>,
-    /// There is more than this page holds (with `next`, unless the order cannot resume).
+    /// Whether more entries follow this page. If so, `next` is set, unless the sort order cannot be resumed.
     pub more: bool,
     /// The revision the page was read at.
     pub revision: Revision,
@@ -93,11 +93,11 @@ pub enum HistoryItem {
     Delete { revision: Revision, reason: DeleteReason, stamp: Stamp },
 }
 
-/// Changes of any keys of a range, newest first.
+/// A read of the changes to any key in a range, newest first.
 #[derive(Debug, Clone)]
 pub struct ChangesOp {
     pub range: KeyRange,
-    /// Only what comes before this place: a revision, and how many of its writes count.
+    /// Only changes before this position: a revision, and the index of a write within it.
     pub before: Option<(Revision, u32)>,
     pub limit: u64,
     pub keys_only: bool,
@@ -107,7 +107,7 @@ pub struct ChangesOp {
 pub struct ChangesPage {
     pub compacted_revision: Revision,
     pub items: Vec<Changed>,
-    /// Where the next page goes on; `None` at the end.
+    /// Where the next page resumes; `None` at the end.
     pub next: Option<(Revision, u32)>,
 }
 
@@ -117,7 +117,7 @@ pub struct Changed {
     pub item: HistoryItem,
 }
 
-/// How a range differs between two revisions, in either direction.
+/// A read of the differences in a range between two revisions. `from` may be before or after `to`.
 #[derive(Debug, Clone)]
 pub struct DiffOp {
     pub range: KeyRange,
@@ -126,13 +126,13 @@ pub struct DiffOp {
     /// Where this page starts.
     pub resume: Option<Bytes>,
     pub limit: u64,
-    /// The page ends once keys and values pass this many bytes (at least one difference is given).
+    /// The page ends once keys and values exceed this many bytes. It always has room for one difference.
     pub bytes_max: usize,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct DiffPage {
-    /// None need be in a stretch where everything is as it was again.
+    /// The differences. May be empty if every key on this page was changed back to its earlier state.
     pub items: Vec<Difference>,
     pub next: Option<Bytes>,
 }
@@ -143,7 +143,7 @@ pub struct Difference {
     pub key: Bytes,
     pub before: Option<KeyValue>,
     pub after: Option<KeyValue>,
-    /// The newest change of the key between the two: its revision, and whose it was.
+    /// The revision and stamp of the key's newest change between the two revisions.
     pub revision: Revision,
     pub stamp: Stamp,
 }

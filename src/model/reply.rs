@@ -1,4 +1,4 @@
-//! What apply answered. Replies are deterministic and may be stored for idempotent replay.
+//! The results of applying commands. Replies are deterministic and may be stored for idempotent replay.
 
 use super::{LeaseId, NamespaceId, Revision};
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyValue {
     pub key: Bytes,
-    /// Empty with `keys_only`; `value_size` tells its length then too.
+    /// The value. Empty with `keys_only`, but `value_size` still gives its length.
     pub value: Bytes,
     pub value_size: u64,
     pub content_type: Option<String>,
@@ -65,11 +65,11 @@ pub enum Reply {
         ttl_ms: u64,
         revision: Revision,
     },
-    /// A backup has taken the place of the state.
+    /// The state was replaced with a backup.
     Restored {
         revision: Revision,
     },
-    /// Users or roles are as was asked, at this revision of theirs.
+    /// Users or roles were changed as requested. `auth_revision` is their revision afterwards.
     Auth {
         auth_revision: i64,
         revision: Revision,
@@ -77,17 +77,17 @@ pub enum Reply {
     ValueLimit {
         bytes: u64,
     },
-    /// Keys were made what they had been.
+    /// Keys were restored to earlier values.
     Reverted {
         written: u64,
         deleted: u64,
         revision: Revision,
     },
-    /// A namespace was made, changed or ended.
+    /// A namespace was created, changed or deleted.
     Namespace {
         id: NamespaceId,
     },
-    /// The limits are as was asked.
+    /// The namespace's limits were set.
     Limits,
 }
 
@@ -117,7 +117,7 @@ pub enum OpReply {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RangeReply {
     pub kvs: Vec<KeyValue>,
-    /// Keys in the range at that revision, whatever limit and filters say.
+    /// The number of keys in the range at that revision, ignoring the limit and filters.
     pub count: u64,
     pub more: bool,
 }

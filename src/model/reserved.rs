@@ -9,12 +9,12 @@ use super::{AuthCommand, KeyRange, TokenHash};
 pub(crate) const SEPARATOR: char = '\0';
 const REVISION_GUARD: &str = "\0revision";
 
-/// The name of a user or a role, together with the namespace that it belongs to.
+/// Returns a user or role name qualified with its namespace.
 pub(crate) fn qualify_name(name: &str, namespace: &str) -> String {
     format!("{name}{SEPARATOR}{namespace}")
 }
 
-/// The owner that a removed user's leases get, so that a later user of that name does not inherit them.
+/// Returns the owner name that a removed user's leases get, so that a later user of that name does not inherit them.
 pub(crate) fn name_former_owner(user: &str) -> String {
     qualify_name(user, "")
 }
@@ -37,7 +37,7 @@ impl<'a> Author<'a> {
 }
 
 impl TokenHash {
-    /// Whether a `TokenIssue` with this hash only records a log-in.
+    /// Returns whether a `TokenIssue` with this hash only records a login.
     pub(crate) fn is_blank(&self) -> bool {
         *self == Self::first_of(0)
     }
@@ -49,7 +49,8 @@ impl AuthCommand {
         Self::TokenIssue { hash: TokenHash::first_of(0), user, since: 0, ttl_ms: 1_000 }
     }
 
-    /// Makes the `All` that it opens fail with `OldRevision` if users or roles have changed since `revision`.
+    /// Returns a guard to put first in an `All`. The `All` then fails with `OldRevision` if users or roles have changed
+    /// since `revision`.
     pub(crate) fn expect_revision(revision: i64) -> Self {
         Self::RoleRevoke { role: REVISION_GUARD.to_owned(), range: KeyRange::key(revision.to_string()) }
     }

@@ -1,6 +1,6 @@
 //! Rules as people write them ("take the locks `deploy*`"), and the permissions on key ranges that store them.
 //!
-//! Invariant: the rules that `list_rules` returns are stored as the same permissions again. It must not know JSON.
+//! Invariant: storing the rules that `list_rules` returns gives the same permissions again. It must not know JSON.
 
 use super::key::{RATE_LIMIT_PREFIX, prefix_end};
 use super::{Access, ClaimKind, ClaimName, KeyRange, Need, Permission};
@@ -8,14 +8,14 @@ use bytes::Bytes;
 use std::fmt;
 
 pub(crate) const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
-/// A permission to read keys behind this prefix stands for the right to take claims on those keys.
+/// A read permission under this prefix encodes the right to take claims on the keys that follow the prefix.
 const TAKE_PREFIX: &[u8] = b"_tenure/take/";
 
 /// What a rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
     Keys(KeyRange),
-    /// `pattern` is a name, or the beginning of names followed by `*`.
+    /// `pattern` is a name, or a name prefix followed by `*`.
     Claims {
         kind: ClaimKind,
         pattern: String,
@@ -25,7 +25,7 @@ pub(crate) enum Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     Access(Access),
-    /// See all claims, and make and end one's own.
+    /// The right to see all claims, and to create and release one's own.
     Take,
 }
 
@@ -35,7 +35,7 @@ pub(crate) enum Rule {
         action: Action,
         target: Target,
     },
-    /// The action of a ready role that is not about keys, such as `backup`.
+    /// An action of a built-in role that does not apply to keys, such as `backup`.
     Global(&'static str),
 }
 
@@ -54,7 +54,7 @@ impl Target {
         limit.into_iter().chain([name.claims()]).collect()
     }
 
-    /// The claims that a range starts in, or else the range itself.
+    /// Returns a claims target if the range starts among claim keys, or else the range itself.
     pub(crate) fn from_range(range: &KeyRange) -> Self {
         let found = CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::of_key(kind, &range.start));
         let Some((ClaimName { kind, name }, claim)) = found else { return Self::Keys(range.clone()) };
@@ -78,7 +78,7 @@ impl Action {
 }
 
 impl Permission {
-    /// The keys on which this permission lets a user take claims.
+    /// Returns the keys on which this permission lets a user take claims.
     pub(crate) fn to_take_range(&self) -> Option<KeyRange> {
         let unshift = |key: &Bytes| key.strip_prefix(TAKE_PREFIX).map(|rest| key.slice_ref(rest));
         let start = unshift(&self.range.start).filter(|start| !start.is_empty() && self.access == Access::Read)?;
@@ -88,7 +88,7 @@ impl Permission {
     }
 }
 
-/// The rules of a role. `permissions` must be sorted.
+/// Converts a role's permissions to rules. `permissions` must be sorted.
 pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
     let to_rule = |permission: &Permission| {
         let (action, range) = match permission.to_take_range() {
@@ -171,7 +171,7 @@ impl fmt::Display for Need {
     }
 }
 
-/// Names the right to some keys as `tenure role` grants it.
+/// Describes the right to some keys in the terms that `tenure role` uses to grant it.
 fn write_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt::Result {
     if let Some(name) = keys.single_key().and_then(|key| key.strip_prefix(RATE_LIMIT_PREFIX.as_bytes())) {
         return write!(f, "the right to use the rate limit {} (--ratelimit)", show_key(name));

@@ -1,6 +1,6 @@
-//! People's text in commands that others are to copy.
+//! Quotes user-supplied text for shell commands that are printed for people to copy.
 
-/// One shell word: as it is if that is safe, else in single quotes.
+/// Returns `word` as one shell word: unchanged if that is safe, otherwise in single quotes.
 #[must_use]
 pub fn quote(word: &[u8]) -> String {
     let text = String::from_utf8_lossy(word);

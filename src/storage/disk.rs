@@ -1,5 +1,5 @@
-//! The disk as the log and the snapshots see it: a small trait, so that crashes, short writes and
-//! errors can be injected and un-synced data can be lost in tests.
+//! The disk interface of the log and the snapshots. It is a small trait, so that tests can inject crashes, short writes
+//! and errors, and lose unsynced data.
 
 use std::fmt::Debug;
 use std::io;
@@ -7,20 +7,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub trait Disk: Debug + Send + Sync + 'static {
-    /// A new file for reading and writing; fails if it exists.
+    /// Creates a file for reading and writing. Fails if it exists.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// An existing file for reading and writing.
+    /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// An existing file, for reading alone.
+    /// Opens an existing file read-only.
     fn open_read(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// File names (not directories) in `dir`, sorted.
+    /// Returns the sorted names of the files in `dir`, without directories.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Bytes that an unprivileged writer could still write below `path`.
+    /// Returns the bytes available to an unprivileged writer under `path`.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
 }
 
@@ -30,7 +30,7 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
     /// Writes all of `buf`, or fails; a failed write may have written a part.
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
-    /// Data and the metadata needed to read it back (fdatasync).
+    /// Flushes the data, and the metadata needed to read it back (fdatasync).
     fn sync_data(&self) -> io::Result<()>;
     /// Reserves space up to `len` so that later writes need no allocation; the file reads as zeros there.
     fn allocate(&self, len: u64) -> io::Result<()>;
@@ -38,15 +38,15 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn len(&self) -> io::Result<u64>;
 }
 
-/// There is no more room, on the disk or in its owner's quota.
+/// Returns whether the error means that the disk is full or the owner's quota is used up.
 pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Fills `out` from that byte of the file on; answers how much there was, which is less only at the file's end.
+/// Fills `out` from file offset `at`. Returns the bytes read, which are fewer only at the end of the file.
 ///
 /// # Errors
-/// Of the disk.
+/// Any I/O error.
 pub(super) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < out.len() {
@@ -58,15 +58,15 @@ pub(super) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Re
     Ok(filled)
 }
 
-/// How much of a file is left to be written out at once: the syncs of all other files wait for it.
+/// How much of a large file is written between syncs. Syncs of all other files wait while that much is flushed.
 pub(super) const PART_BYTES: u64 = 1 << 20;
-/// How much is freed at once, for the same reason.
+/// How much of a file is freed at once, for the same reason.
 const FREED_BYTES: u64 = 8 * PART_BYTES;
 
-/// Removes a file that nobody reads any more, freeing its space a part at a time.
+/// Removes a file that has no readers left, freeing its space in steps.
 ///
 /// # Errors
-/// Of the disk. The file may be shorter then.
+/// Any I/O error. The file may then be partly truncated.
 pub fn remove_by_parts(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let file = disk.open(path)?;
     let mut length = file.len()?;

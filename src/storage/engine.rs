@@ -1,24 +1,26 @@
-//! The engine under the history: one trait, two implementations here (`sled`, `memory`); another, which is only
-//! read from, belongs to those who know what an image looks like. It only ever takes in; space comes back by
-//! dropping the whole of it. Nothing here is durable across a crash, and nothing needs to be.
+//! The key-value engine that stores history blocks. There are two implementations here, `sled` and `memory`. A third,
+//! read-only one lives with the code that knows the snapshot image format.
+//!
+//! An engine has no delete operation. Space is reclaimed by dropping the whole engine. Nothing here is durable across a
+//! crash, and nothing needs to be.
 
 use crate::model::Fault;
 use bytes::Bytes;
 use std::fmt::Debug;
 
-/// Entries that are put in atomically.
+/// Entries that are written atomically.
 pub type EngineBatch = Vec<(Bytes, Bytes)>;
 
 pub trait Engine: Debug + Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault>;
     fn commit(&self, batch: EngineBatch) -> Result<(), Fault>;
-    /// Bytes of the engine's files.
+    /// Returns the size of the engine's files.
     fn disk_bytes(&self) -> Result<u64, Fault>;
-    /// Frees what it keeps in memory, as far as it can. It may take a while: not for who must not wait.
+    /// Releases as much cached memory as possible. This can take a while, so latency-sensitive callers should avoid it.
     fn let_go(&self) -> Result<(), Fault> {
         Ok(())
     }
-    /// Whether so much was read since that this is due.
+    /// Returns whether so much has been read since the last `let_go` that another is due.
     fn is_crowded(&self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! What every engine must do, run against each implementation.
+//! Contract tests that run against every engine implementation.
 
 use super::engine::Engine;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
-//! The engine's twin in memory: the same contract, for tests and simulation.
+//! An in-memory engine with the same contract as the real one, for tests and simulation.
 //!
-//! Like the engine's file it only ever grows: `disk_bytes` counts what was ever written. It must not
-//! know what the entries mean.
+//! Like the real engine's file, it only grows: `disk_bytes` counts everything ever written. It must not know what the
+//! entries mean.
 
 use super::engine::{Engine, EngineBatch};
 use crate::model::Fault;
@@ -31,7 +31,7 @@ impl MemoryEngine {
         self.state.read().entries.clone()
     }
 
-    /// As an engine that lost an entry.
+    /// Removes an entry, to simulate an engine that lost it.
     #[cfg(test)]
     pub(crate) fn lose(&self, key: &[u8]) {
         self.state.write().entries.remove(key);

@@ -1,9 +1,9 @@
-//! Bytes on disk (rank 1): the write-ahead log, the snapshot files, the ordered-KV engine and the
-//! block store of history records on top of it.
+//! On-disk storage (rank 1): the write-ahead log, snapshot files, the ordered key-value engine, and the block store for
+//! history records on top of that engine.
 //!
-//! Invariants: the log and the snapshots are the truth; the engine's files are a cache that is
-//! built anew at every start. All log and snapshot I/O goes through `disk::Disk`. It must not know
-//! Raft, what a transaction means, async, or any clock.
+//! Invariants: the log and the snapshots are the source of truth. The engine's files are a cache that is rebuilt at
+//! every start. All log and snapshot I/O goes through `disk::Disk`. It must not know Raft, what a transaction means,
+//! async, or any clock.
 
 pub mod blocks;
 pub mod disk;
@@ -24,7 +24,7 @@ use crate::model::Fault;
 use std::any::Any;
 use std::sync::Arc;
 
-/// What is called with a fault that this process must not survive.
+/// The handler for a fault that must end the process.
 pub type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
 
 fn panic_text(panic: &(dyn Any + Send)) -> &str {

@@ -1,7 +1,7 @@
-//! Positive controls: known bugs that a run can ask for, to prove that the checks find them.
+//! Known bugs that a test run can switch on, as positive controls that prove the checks find them.
 //!
-//! They are in debug builds only: elsewhere `active` is a constant `None`, and every planted bug is compiled away. It must
-//! not know what the planting code does.
+//! They exist only in debug builds. In other builds `active` is a constant `None`, so every planted bug is compiled
+//! away. It must not know what the code that plants a bug does.
 
 /// One planted bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub enum Mutant {
     NoFsyncOnAppend,
     /// A vote is acknowledged without a sync.
     NoFsyncOnVote,
-    /// A failed sync counts as done.
+    /// A failed sync is treated as successful.
     FsyncErrorIgnored,
     /// Damage in the middle of the log is cut off like a torn tail.
     DamagedMiddleCut,
@@ -18,45 +18,45 @@ pub enum Mutant {
     ApplyAheadOfFlush,
     /// A snapshot is published before this disk holds the log up to it.
     SnapshotAheadOfFlush,
-    /// A linearizable read asks nobody.
+    /// A linearizable read is served locally, without a read barrier.
     LocalReads,
-    /// A read barrier is good for an election timeout, by the wall clock.
+    /// A read barrier stays valid for an election timeout, measured by the wall clock.
     LeaseReadsOnWallClock,
-    /// A read barrier believes openraft's own confirmation, which answers to earlier appends may give.
+    /// A read barrier trusts openraft's own leadership check, which late replies to earlier appends can satisfy.
     LateAnswersConfirm,
     /// An entry counts as applied before its data can be read.
     AppliedAheadOfData,
-    /// The leader takes a follower to hold what has only been sent to it.
+    /// The leader assumes that a follower has entries that were only sent to it.
     AckBeforeQuorum,
-    /// A watch begins with the revision that it was to begin after.
+    /// A watch starts at the revision that it should start after.
     WatchResumesTwice,
-    /// A watch that has fallen behind compaction goes on without a word.
+    /// A watch that has fallen behind compaction silently skips the missing events.
     WatchSkipsCompacted,
-    /// The events of one revision come in two parts.
+    /// The events of one revision are delivered in two parts.
     WatchSplitsRevision,
-    /// A bookmark says how far the store is, not the stream.
+    /// A bookmark reports the store's revision instead of the stream's.
     BookmarkAhead,
-    /// A repeated request is taken for a new one.
+    /// A retried request is treated as a new one.
     RequestIdForgotten,
-    /// Records of requests age by what log time steps over where a term begins.
+    /// Idempotency records age by the jump in log time at the start of a term.
     StepsAgeRequests,
-    /// Whoever led once may end leases.
+    /// A former leader can expire leases.
     FormerLeaderExpires,
-    /// A new leader does not give leases their whole TTL.
+    /// A new leader does not give leases their full TTL.
     NewLeaderCutsLeases,
-    /// A term begins though no quorum has told the time.
+    /// A term starts before a quorum has reported its wall clocks.
     TermBeginsUnasked,
-    /// A keep-alive is answered by whoever believes that it leads.
+    /// A member that believes it is the leader answers keep-alives without confirming that with a quorum.
     KeepAliveWithoutQuorum,
     /// A snapshot has no idempotency records.
     SnapshotForgetsRequests,
     /// A snapshot has no leases.
     SnapshotForgetsLeases,
-    /// A claim is granted from what this member happens to know.
+    /// A claim is granted from this member's local state, which may be stale.
     ClaimNotConfirmed,
-    /// A byte of a value is flipped where it is applied, if the value begins with "flip".
+    /// Apply flips a byte of any value that begins with "flip".
     FlipStateByte,
-    /// A command is applied to the namespace after the one that it is for.
+    /// A command is applied to the next namespace instead of its own.
     AppliesToNeighbour,
 }
 
@@ -96,10 +96,10 @@ impl Mutant {
     }
 }
 
-/// The bug this process was started with: `TENURE_MUTANT`, read once.
+/// Returns the bug selected by `TENURE_MUTANT`, which is read once.
 ///
 /// # Panics
-/// If the name is unknown: a control that plants nothing would pass for a check that finds nothing.
+/// If the name is unknown. Otherwise a mistyped name would look like a check that missed the bug.
 #[cfg(debug_assertions)]
 #[must_use]
 pub fn active() -> Option<Mutant> {
@@ -119,7 +119,7 @@ pub const fn active() -> Option<Mutant> {
     None
 }
 
-/// Whether this process was started with this bug.
+/// Returns whether this process was started with this bug.
 #[must_use]
 pub fn is_active(mutant: Mutant) -> bool {
     active() == Some(mutant)

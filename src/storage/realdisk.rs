@@ -1,7 +1,7 @@
-//! The machine's own file system behind the `Disk` trait.
+//! The `Disk` implementation for the real file system.
 //!
-//! New files are readable by their owner only (0600, directories 0700). No call is retried after an
-//! error of a sync: the caller ends the process.
+//! New files are readable only by their owner (0600, directories 0700). A failed sync is never retried: the caller ends
+//! the process.
 
 use super::disk::{Disk, DiskFile};
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -72,7 +72,7 @@ impl Disk for RealDisk {
 }
 
 impl RealFile {
-    /// For file systems without fallocate: written zeros reserve space as well.
+    /// Reserves space by writing zeros, for file systems without fallocate.
     fn allocate_by_writing(&self, len: u64) -> io::Result<()> {
         let mut at = self.file.metadata()?.len();
         while at < len {

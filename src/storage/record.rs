@@ -1,21 +1,24 @@
-//! One record of history: what a key became at one revision, and the bytes of a block of records.
+//! History records, each the state of one key at one revision, and the encoding of blocks of records.
 //!
-//! Invariants: records are immutable and ordered by their `Place`; a block holds at least one
-//! record, in strictly rising order; decoding never panics and never allocates more than the bytes
-//! it is given. It must not know the engine, where blocks are kept, or which records still matter.
+//! Invariants: records are immutable and ordered by their `Place`. A block holds at least one record, in strictly
+//! ascending order. Decoding never panics and never allocates more than the size of its input. It must not know the
+//! engine, where blocks are kept, or which records are still needed.
 //!
-//! A block: version (1 byte), count (4), first main (8), first sub (4), length of the body (4), the
-//! body, crc32c of all before (4); integers little-endian. The body holds, per record: the length of
-//! the rest as a varint, then main as the distance from the record before, sub, flags, the distance
-//! from create revision to main, version, lease (8 bytes, if any), when and by whom (if known), content type (if
-//! any), the key with its length, and the value up to the end. Where any record says when and by whom, the block is of
-//! version 2, and its body begins with the earliest time and the authors, which records name by their number.
+//! Block layout, with little-endian integers and sizes in bytes: version (1), count (4), first main (8), first sub (4),
+//! body length (4), the body, crc32c of all preceding bytes (4).
+//!
+//! Each record in the body has: the length of the rest as a varint, main as a delta from the previous record, sub,
+//! flags, the distance from create revision to main, version, lease (8 bytes, if any), time and author (if known),
+//! content type (if any), the key with its length, and the value up to the record's end.
+//!
+//! If any record has a time and author, the block has version 2. Its body then starts with the earliest time and a list
+//! of authors, which records refer to by number.
 
 use crate::model::{DeleteReason, Fault, LeaseId, Revision, Stamp};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Where a record stands in history: its revision, and its number within the transaction.
+/// A record's position in history: its revision, and its index within the transaction.
 pub type Place = (Revision, u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +34,7 @@ pub struct Record {
     pub kind: RecordKind,
     pub create_revision: Revision,
     pub version: i64,
-    /// 0 if the key has none.
+    /// The key's lease, or 0 if it has none.
     pub lease: LeaseId,
     pub content_type: Option<Arc<str>>,
     pub key: Bytes,
@@ -39,12 +42,12 @@ pub struct Record {
     pub stamp: Stamp,
 }
 
-/// Without and with stamps.
+/// The block format versions, without and with stamps (time and author).
 const FORMAT: u8 = 1;
 const STAMPED: u8 = 2;
 const HEADER_BYTES: usize = 21;
 const TRAILER_BYTES: usize = 4;
-/// The most that a record's numbers, flags and lengths take.
+/// The maximum encoded size of a record's numbers, flags and lengths.
 const FIXED_BYTES_MAX: usize = 64;
 const VARINT_BYTES_MAX: usize = 10;
 
@@ -60,17 +63,17 @@ impl Record {
         (self.main, self.sub)
     }
 
-    /// About the bytes this record takes in a block; the unit of all accounting by size.
+    /// Returns the approximate size of this record in a block. All size accounting uses it.
     #[must_use]
     pub fn weight(&self) -> usize {
         let content_type = self.content_type.as_ref().map_or(0, |content_type| content_type.len() + 1);
         let lease = if self.lease == 0 { 0 } else { 8 };
-        // Length, distances, sub, flags, version and the key's length, at their usual sizes.
+        // The 12 below covers the length, deltas, sub, flags, version and key length at their typical sizes.
         let stamp = if self.stamp.at_ms == 0 { 0 } else { 4 };
         12 + content_type + lease + stamp + self.key.len() + self.value.len()
     }
 
-    /// The same record with bytes of its own, so that it keeps no larger buffer alive.
+    /// Returns a copy that owns its key and value, so that it does not keep a larger buffer alive.
     #[must_use]
     pub fn detached(&self) -> Self {
         Self { key: Bytes::copy_from_slice(&self.key), value: Bytes::copy_from_slice(&self.value), ..self.clone() }
@@ -121,7 +124,7 @@ impl Record {
     }
 }
 
-/// What the records of a block have in common of their stamps.
+/// The stamp data that a block's records share: the earliest time and the list of authors.
 #[derive(Debug, Clone, Default)]
 struct Stamps {
     since_ms: u64,
@@ -140,7 +143,7 @@ impl Stamps {
         stamps
     }
 
-    /// From 1 on; 0 is nobody.
+    /// Returns the author's number, starting at 1. 0 means no author.
     fn number(&self, author: Option<&Arc<str>>) -> u64 {
         author.and_then(|author| self.authors.iter().position(|known| known == author)).map_or(0, |at| widen(at + 1))
     }
@@ -156,7 +159,7 @@ impl Stamps {
 
     fn read(from: &mut Cursor<'_>) -> Option<Self> {
         let since_ms = from.varint()?;
-        // Each takes a byte at least, so that no number makes this large.
+        // Each author takes at least one byte, which bounds the allocation whatever the count claims.
         let count = from.length().filter(|count| *count <= from.bytes.len())?;
         let mut authors = Vec::with_capacity(count);
         for _ in 0..count {
@@ -167,10 +170,10 @@ impl Stamps {
     }
 }
 
-/// Encodes records, in strictly rising order and at least one, as a block.
+/// Encodes records as a block. There must be at least one, and they must be in strictly ascending order.
 ///
 /// # Errors
-/// A fault if there is no record, the order is violated or the block would pass 4 GiB.
+/// A fault if there is no record, the order is violated or the block would exceed 4 GiB.
 pub fn encode_block(records: &[Arc<Record>]) -> Result<Bytes, Fault> {
     let first = records.first().ok_or_else(|| Fault::Invariant("a block of no records".into()))?;
     let estimate: usize = records.iter().map(|record| record.weight() + FIXED_BYTES_MAX / 4).sum();
@@ -199,20 +202,22 @@ pub fn encode_block(records: &[Arc<Record>]) -> Result<Bytes, Fault> {
     Ok(out.into())
 }
 
-/// A block whose checksum and header hold. Records are decoded on demand.
+/// A block with a valid checksum and header. Records are decoded on demand.
 #[derive(Debug, Clone)]
 pub struct Block {
     bytes: Bytes,
     first: Place,
     count: u32,
     stamps: Stamps,
-    /// Where the records begin.
+    /// The offset of the first record.
     records_at: usize,
 }
 
 impl Block {
+    /// Verifies the checksum and header of an encoded block.
+    ///
     /// # Errors
-    /// A fault if the bytes are no block of a known format, or damaged.
+    /// A fault if the bytes are damaged or are not a block of a known format.
     pub fn open(bytes: Bytes) -> Result<Self, Fault> {
         let corrupt = |detail: &str| Fault::corrupt("a block of history", detail);
         if bytes.first().is_some_and(|version| ![FORMAT, STAMPED].contains(version)) {
@@ -249,22 +254,22 @@ impl Block {
         &self.bytes
     }
 
-    /// How many records the header promises.
+    /// Returns the number of records according to the header.
     #[must_use]
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// Bytes of the block as stored.
+    /// Returns the encoded size in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The record at `place`, with bytes of its own unless it is most of the block.
+    /// Returns the record at `place`. It is copied out of the block unless it makes up most of it.
     ///
     /// # Errors
-    /// A fault if the block is malformed up to there.
+    /// A fault if the block is malformed up to that record.
     pub fn find(&self, place: Place) -> Result<Option<Record>, Fault> {
         let mut entries = self.entries();
         while let Some(entry) = entries.next_entry()? {
@@ -275,7 +280,7 @@ impl Block {
         Ok(None)
     }
 
-    /// The records from `place` on, in order, with bytes of their own.
+    /// Returns the records from `place` on, in order, copied out of the block as by `find`.
     ///
     /// # Errors
     /// A fault if the block is malformed.
@@ -290,11 +295,11 @@ impl Block {
         Ok(out)
     }
 
-    /// Shows every record from `place` on to `visit`, in order, while that says to go on; they share the block's
-    /// bytes. `own` makes one that may be kept.
+    /// Calls `visit` with each record from `place` on, in order, until it returns false. The records share the block's
+    /// buffer, so pass one through `own` before keeping it.
     ///
     /// # Errors
-    /// A fault if the block is malformed up to there.
+    /// A fault if the block is malformed up to the last record visited.
     pub fn visit_from(&self, place: Place, mut visit: impl FnMut(Record) -> bool) -> Result<(), Fault> {
         let mut entries = self.entries();
         while let Some(entry) = entries.next_entry()? {
@@ -305,7 +310,7 @@ impl Block {
         Ok(())
     }
 
-    /// Shows every record to `visit`, in order; they share the block's bytes.
+    /// Calls `visit` with every record, in order. The records share the block's buffer.
     ///
     /// # Errors
     /// A fault if the block is malformed.
@@ -317,7 +322,7 @@ impl Block {
         Ok(())
     }
 
-    /// The record with bytes of its own, unless it is most of this block.
+    /// Copies a record out of the block's buffer, unless it makes up most of the block.
     pub(crate) fn own(&self, record: Record) -> Record {
         // A slice would keep the whole block in memory for one small record.
         if record.value.len() * 2 >= self.bytes.len() { record } else { record.detached() }
@@ -338,7 +343,7 @@ struct Entries<'a> {
 
 struct Entry<'a> {
     place: Place,
-    /// From the flags on.
+    /// The record's remaining bytes, starting at the flags.
     rest: Cursor<'a>,
 }
 
@@ -463,7 +468,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// The numbers of one record, whose total length must be known before they are written.
+/// A buffer for a record's numeric fields, whose total length must be known before they are written.
 struct Scratch {
     bytes: [u8; FIXED_BYTES_MAX],
     length: usize,

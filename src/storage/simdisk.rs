@@ -1,9 +1,9 @@
-//! A disk in memory that keeps what was synced apart from what was only written.
+//! An in-memory disk that tracks synced and unsynced state separately.
 //!
-//! `crash` forgets un-synced pages, creations, renames and removals, all of them or a chosen subset.
-//! A failed sync leaves its pages readable but never on the disk, as Linux does. Every mutating
-//! operation is counted, so that a test can cut the power after each one or let any of them fail.
-//! Directories themselves are durable at once. It must not know what the files mean.
+//! `crash` discards unsynced pages, creations, renames and removals, either all of them or a chosen subset. After a
+//! failed sync the pages stay readable but never reach the disk, as on Linux. Every mutating operation is counted, so
+//! that a test can cut the power after any of them or make any of them fail. Directories themselves are durable at
+//! once. It must not know what the files mean.
 
 use super::disk::{Disk, DiskFile};
 use parking_lot::Mutex;
@@ -12,12 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What of the un-synced state survives a crash.
+/// Which unsynced state survives a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Survivors {
     Nothing,
     Everything,
-    /// Each un-synced page, length and directory change by the toss of a coin.
+    /// Each unsynced page, file length and directory change survives at random, using this seed.
     Seeded(u64),
 }
 
@@ -65,7 +65,7 @@ struct State {
     cut_after: Option<u64>,
     injected: BTreeMap<u64, Injected>,
     read_error: bool,
-    /// Raised by every crash: handles from before it are dead.
+    /// Incremented by every crash or restart, which invalidates older file handles.
     epoch: u64,
 }
 
@@ -95,7 +95,7 @@ struct SimFile {
     epoch: u64,
 }
 
-/// splitmix64: enough for coins that a seed replays.
+/// Returns a reproducible coin toss, using splitmix64.
 fn next_coin(seed: &mut u64) -> bool {
     *seed = seed.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *seed;
@@ -124,7 +124,7 @@ impl SimDisk {
         Self::with_page_bytes(4096)
     }
 
-    /// Un-synced data survives in units of `page_bytes`: 4096, or 512 for torn pages.
+    /// Creates a disk where unsynced data survives in units of `page_bytes`: 4096, or 512 to simulate torn pages.
     #[must_use]
     pub fn with_page_bytes(page_bytes: usize) -> Self {
         let state = State {
@@ -145,57 +145,57 @@ impl SimDisk {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// An independent copy, un-synced state included.
+    /// Returns an independent copy, including unsynced state.
     #[must_use]
     pub fn fork(&self) -> Self {
         Self { state: Arc::new(Mutex::new(self.state.lock().clone())) }
     }
 
-    /// Power loss and restart: open handles die, faults are cleared, and of the un-synced state only
-    /// the survivors are left, now as durable as the rest.
+    /// Simulates a power loss and restart. Open handles become invalid and injected faults are cleared. Of the unsynced
+    /// state, only `survivors` remain, and they become durable.
     pub fn crash(&self, survivors: Survivors) {
         self.state.lock().crash(survivors);
     }
 
-    /// The process is killed and restarted, the machine keeps running: open handles die, un-synced
-    /// state stays readable and un-synced.
+    /// Simulates killing and restarting the process while the machine keeps running. Open handles become invalid.
+    /// Unsynced state stays readable and unsynced.
     pub fn restart_process(&self) {
         self.state.lock().reset_faults();
     }
 
-    /// Mutating operations so far.
+    /// Returns the number of mutating operations so far.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.state.lock().trace.len() as u64
     }
 
-    /// What each operation so far was, in order.
+    /// Returns all mutating operations so far, in order.
     #[must_use]
     pub fn trace(&self) -> Vec<(Operation, PathBuf)> {
         self.state.lock().trace.clone()
     }
 
-    /// The first `count` operations succeed, all later ones fail without effect, until a crash.
+    /// Cuts the power after the first `count` operations. All later ones fail without effect, until a crash.
     pub fn cut_after(&self, count: u64) {
         self.state.lock().cut_after = Some(count);
     }
 
-    /// The operation with this number (from 0) fails.
+    /// Makes the operation with this number fail. Numbers start at 0.
     pub fn inject(&self, operation: u64, injected: Injected) {
         self.state.lock().injected.insert(operation, injected);
     }
 
-    /// All reads fail, or work again.
+    /// Makes all reads fail, or work again.
     pub fn fail_reads(&self, fail: bool) {
         self.state.lock().read_error = fail;
     }
 
-    /// Total space; growth beyond it fails as on a full disk.
+    /// Sets the disk's total size. Growth beyond it fails as on a full disk.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
     }
 
-    /// A file's bytes as a reader sees them now.
+    /// Returns a file's bytes as a reader would see them now.
     #[must_use]
     pub fn contents(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.state.lock();
@@ -205,7 +205,7 @@ impl SimDisk {
         Some(bytes)
     }
 
-    /// Puts a file in place as if it had always been there: written and synced.
+    /// Creates a file that is already written and synced.
     pub fn plant(&self, path: &Path, bytes: &[u8]) {
         let mut state = self.state.lock();
         let page_bytes = state.page_bytes;
@@ -223,7 +223,8 @@ impl State {
         self.cut_after.is_none_or(|count| (self.trace.len() as u64) < count)
     }
 
-    /// Counts an operation; an error if it must fail, or how much of a write to let through.
+    /// Counts an operation and applies any injected fault. Returns an error if it must fail, or the length of a short
+    /// write.
     fn begin(&mut self, operation: Operation, path: &Path) -> io::Result<Option<usize>> {
         let number = self.trace.len() as u64;
         if !self.powered() {
@@ -302,7 +303,7 @@ impl Change {
         }
     }
 
-    /// A change whose own condition was lost before it has no effect.
+    /// Applies the change. It has no effect if an earlier change that it depends on was lost.
     fn apply(self, names: &mut BTreeMap<PathBuf, u64>) {
         match self {
             Self::Link(path, node) => {
@@ -526,7 +527,7 @@ impl DiskFile for SimFile {
         let node = self.node(&mut state)?;
         match begun {
             Ok(_) => node.sync(),
-            // The kernel drops the pages' dirty mark: a later sync would find nothing to do.
+            // The kernel marks the pages as clean, so a later sync would find nothing to do.
             Err(_) if power_is_on => node.dirty.clear(),
             Err(_) => {}
         }

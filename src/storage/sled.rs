@@ -1,7 +1,7 @@
-//! sled 0.34.7 as the engine under the history: the only file that names it.
+//! The history engine backed by sled 0.34.7. This is the only file that uses sled.
 //!
-//! Invariants: a database is always new and empty, its directory goes when it is dropped, and
-//! nothing relies on what sled leaves on disk. It must not know what the entries mean.
+//! Invariants: a database always starts empty, its directory is removed when it is dropped, and nothing relies on what
+//! sled leaves on disk. It must not know what the entries mean.
 
 use super::disk::{Disk as _, PART_BYTES, remove_by_parts};
 use super::engine::{Engine, EngineBatch};
@@ -14,24 +14,25 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A file fills up in steps of a segment, and keeps segments that are at least half full: with this size it
-/// takes about 1.8 times its content from 24 MiB on (with 8 MiB, three times at first). A quarter of it is
-/// the size above which a node of the tree gets a file of its own.
+/// sled's segment size. A file grows one segment at a time and keeps segments that are at least half full. With this
+/// size, a file takes about 1.8 times its content from 24 MiB on. With 8 MiB it takes three times at first. A tree node
+/// larger than a quarter of a segment gets its own file.
 const SEGMENT_BYTES: usize = 1 << 20;
 
-/// Tells apart the databases of one process: sled may remove a dropped one's directory late.
+/// Gives each database of a process its own directory, because sled may remove a dropped one's directory late.
 static OPENED: AtomicU64 = AtomicU64::new(1);
 
-/// sled takes note of 64 accesses to pages of one of its 256 cache shards before it evicts any, and never
-/// evicts the last. A leaf of our entries takes some 100 KiB and is accessed a few times: so it would stay.
-/// What drives such pages out are others that are small and accessed often, some in every shard: pages get
-/// their shards in turn, and ascending keys leave leaves of eight behind.
+/// Decoy keys force sled to evict our pages from its cache. sled evicts from one of its 256 cache shards only after 64
+/// page accesses there, and never evicts the last page. One of our leaves takes about 100 KiB and is accessed only a
+/// few times, so it would stay cached. Small, frequently accessed pages in every shard push it out. The decoys cover
+/// all shards because pages are assigned to shards in turn, and ascending keys produce leaves of eight keys.
 const DECOY_KEYS: u16 = 8 * 288;
 const DECOY_STEP: usize = 8;
 const DECOY_ROUNDS: usize = 64;
-/// Who reads lets go himself once so many times the cache was read: the writer's thread is far behind.
+/// A reader calls `let_go` itself after this many times the cache size has been read, because the writer thread is then
+/// far behind.
 const CACHES_READ_MAX: u64 = 4;
-/// The database's own name for it.
+/// The name that sled gives its data file.
 const FILE: &str = "db";
 const WRITE_OUT_BYTES: u64 = 2 * PART_BYTES;
 
@@ -39,9 +40,9 @@ const WRITE_OUT_BYTES: u64 = 2 * PART_BYTES;
 pub struct SledEngine {
     db: ::sled::Db,
     decoys: OnceLock<::sled::Tree>,
-    /// Bytes read since it was last let go.
+    /// Bytes read since the last `let_go`.
     read: AtomicU64,
-    /// Bytes committed since the file was last written out.
+    /// Bytes committed since the file was last synced.
     dirty: AtomicU64,
     file: File,
     /// Dropped after `db`.
@@ -54,7 +55,7 @@ struct Files(PathBuf);
 
 impl Drop for Files {
     fn drop(&mut self) {
-        // Best effort: what is left is wiped at the next start, and costs only space until then.
+        // Best effort: leftovers are wiped at the next start, and only cost space until then.
         drop(remove_by_parts(&RealDisk, &self.0.join(FILE)));
         drop(std::fs::remove_dir_all(&self.0));
     }
@@ -73,7 +74,7 @@ impl SledEngine {
     fn open_below(dir: &Path) -> Result<Self, Fault> {
         let path = dir.join(OPENED.fetch_add(1, Ordering::Relaxed).to_string());
         make_private(&path)?;
-        // `temporary` spares the fsync of the whole file when it is dropped.
+        // `temporary` avoids an fsync of the whole file when the database is dropped.
         let db = ::sled::Config::new()
             .path(&path)
             .temporary(true)
@@ -129,7 +130,7 @@ fn fault(context: &str, error: &::sled::Error) -> Fault {
     }
 }
 
-/// sled's value without a copy of its bytes.
+/// Converts a sled value without copying its bytes.
 fn bytes(value: ::sled::IVec) -> Bytes {
     Bytes::from_owner(value)
 }
@@ -152,12 +153,12 @@ impl Engine for SledEngine {
             writes.insert(&key[..], &value[..]);
         }
         self.db.apply_batch(writes).map_err(|error| fault("write to the engine", &error))?;
-        // Not for durability, which a temporary database has none of: writing out each batch bounds the
-        // buffers on their way. sled hands them to a pool that stays at seven threads, and deadlocks
-        // when all of them wait for the lock under which an eighth task is waited for.
+        // This flush is not for durability, which a temporary database does not have. It bounds the buffers in flight.
+        // sled hands them to a pool that stays at seven threads, and deadlocks when all seven wait for a lock whose
+        // holder waits for an eighth task.
         self.db.flush().map_err(|error| fault("flush the engine", &error))?;
-        // Nor is this: left to itself the system writes out hundreds of megabytes at once, for which the
-        // syncs of the log wait.
+        // This sync is not for durability either. Without it, the kernel writes back hundreds of megabytes at once, and
+        // the log's syncs have to wait for that.
         if self.dirty.fetch_add(length, Ordering::Relaxed) + length >= WRITE_OUT_BYTES {
             self.dirty.store(0, Ordering::Relaxed);
             self.file.sync_data().map_err(|error| Fault::io("write out the engine's file", &error))?;
@@ -179,17 +180,17 @@ impl Engine for SledEngine {
     }
 }
 
-/// Makes one database after another below `state/`, each in a directory of its own.
+/// Creates databases under `state/`, each in its own directory.
 #[derive(Debug)]
 pub struct SledFactory {
     dir: PathBuf,
 }
 
 impl SledFactory {
-    /// Wipes `dir`: what earlier runs left there is worth nothing.
+    /// Wipes `dir`, since nothing from earlier runs is reused.
     ///
     /// # Errors
-    /// A fault if the directory cannot be wiped or made.
+    /// A fault if the directory cannot be wiped or created.
     pub fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         let dir = dir.into();
         wipe(&dir)?;
@@ -221,7 +222,7 @@ mod tests {
         1024 * line.trim().trim_end_matches(" kB").parse::<u64>().unwrap()
     }
 
-    /// In a process of its own, whose allocator gives back at once what is freed.
+    /// Runs the test in a separate process, whose allocator returns freed memory to the system at once.
     #[cfg(target_env = "gnu")]
     #[test]
     #[ignore = "slow: scripts/test-long.sh runs it"]

@@ -1,9 +1,14 @@
-//! Snapshot files: full images of the machine at one log position, the newest two of them.
+//! Snapshot files. Each is a full image of the state machine at one log position.
 //!
-//! A file is written under a temporary name, flushed, renamed, its directory flushed, and read back
-//! before it counts. Invariants: a file that `newest_verified` hands out or `second_newest` counts
-//! has a right digest; damage is never passed over in silence; the newest two good files are kept
-//! and nothing older. It must not know what is in the blocks, or Raft's library.
+//! A file is written under a temporary name, flushed and renamed. Its directory is then flushed, and the file is read
+//! back before it counts.
+//!
+//! Invariants:
+//! - A file that `newest_verified` returns or `second_newest` counts has a valid digest.
+//! - Damage is never skipped silently.
+//! - The newest two good files are kept, and nothing older.
+//!
+//! It must not know what is in the blocks, or the Raft library.
 
 mod format;
 mod reader;
@@ -26,14 +31,14 @@ use std::sync::{Arc, Weak};
 
 const SUFFIX: &str = ".snap";
 const TEMPORARY_SUFFIX: &str = ".tmp";
-/// A backup that is kept for a log entry that names it.
+/// The suffix of a staged backup, which is kept for a log entry that refers to it.
 const STAGED_SUFFIX: &str = ".staged";
-/// Its being there says that the state of this member was found to be wrong.
+/// A marker file. If it exists, this member's state was found to be wrong.
 const SUSPECT: &str = "SUSPECT";
-/// How many good files are kept: the log is purged up to the older one.
+/// How many good files are kept. The log is purged up to the older one.
 const KEPT: usize = 2;
 
-/// What a snapshot is of.
+/// The metadata in a snapshot's header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMeta {
     pub cluster_id: u64,
@@ -41,24 +46,24 @@ pub struct SnapshotMeta {
     pub last: LogPosition,
     pub membership: Bytes,
     pub revision: Revision,
-    /// For display; decides nothing.
+    /// Only used for display.
     pub created_wall_ms: u64,
-    /// Whatever else the layer above wants back.
+    /// Opaque data for the layer above.
     pub extra: Bytes,
 }
 
-/// What a whole and right file holds.
+/// The summary of a complete, verified file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotSummary {
     pub meta: SnapshotMeta,
     pub blocks: u64,
-    /// Bytes in the blocks, and of the file.
+    /// The total size of the blocks, and the size of the file.
     pub payload_bytes: u64,
     pub file_bytes: u64,
     pub digest: [u8; format::DIGEST_BYTES],
 }
 
-/// Files sort by index, then term.
+/// Identifies a snapshot file. Ids sort by index, then term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     pub index: u64,
@@ -89,18 +94,18 @@ pub struct SnapshotFile {
     pub id: SnapshotId,
     pub path: PathBuf,
     pub bytes: u64,
-    /// What this process found when it verified the file; `None`: not done yet.
+    /// The result of this process's verification of the file. `None` if it has not been verified yet.
     pub good: Option<bool>,
 }
 
-/// A file that cannot be used, and why. To be told to the operator.
+/// An unusable file and the reason. It should be reported to the operator.
 #[derive(Debug, Clone)]
 pub struct Damaged {
     pub path: PathBuf,
     pub fault: Fault,
 }
 
-/// The file that was looked for, and the damaged ones passed over on the way.
+/// The result of a search: the snapshot, if any, and the damaged files that were skipped.
 #[derive(Debug)]
 pub struct Found<T> {
     pub snapshot: Option<T>,
@@ -125,9 +130,9 @@ struct Inner {
 struct State {
     checked: BTreeMap<SnapshotId, Checked>,
     temporary_files: u64,
-    /// Files that were opened for reading, and may still be read from, by their present names.
+    /// Files that were opened for reading and may still have readers, with their current paths.
     opened: Vec<(PathBuf, Weak<dyn DiskFile>)>,
-    /// Removed ones that were read from then.
+    /// Removed files whose space is freed once their readers are gone.
     doomed: Vec<PathBuf>,
 }
 
@@ -150,28 +155,28 @@ enum Checked {
     Damaged(Fault),
 }
 
-/// How large files leave the machine to what somebody waits for.
+/// Hooks that keep work on large files from delaying requests.
 #[derive(Debug, Clone, Copy)]
 pub struct Courtesy {
-    /// Called between blocks that are read.
+    /// Yields the CPU. Called between reads of blocks.
     pub give_way: fn(),
-    /// Has a part of a file synced.
+    /// Runs the sync of one part of a file, and may pause afterwards.
     pub take_turns: fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>,
 }
 
 impl SnapshotStore {
-    /// Makes the directory if need be and removes what a crash left half-written.
+    /// Creates the directory if needed, and removes files that a crash left half-written.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn open(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         Self::giving_way(disk, dir, Courtesy { give_way: || {}, take_turns: |sync| sync() })
     }
 
-    /// As `open`, with courtesy.
+    /// Like `open`, but calls the hooks in `courtesy` while reading and writing.
     ///
     /// # Errors
-    /// As `open`.
+    /// Same as `open`.
     pub fn giving_way(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: Courtesy) -> Result<Self, Fault> {
         let dir = dir.into();
         disk.create_dir_all(&dir).map_err(|error| Fault::io("make the snapshot directory", &error))?;
@@ -187,26 +192,26 @@ impl SnapshotStore {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Begins a snapshot. Dropping the writer instead of finishing it leaves nothing behind.
+    /// Starts writing a snapshot. Dropping the writer before it is finished leaves nothing behind.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn begin(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
         SnapshotWriter::begin(Arc::clone(&self.inner), meta)
     }
 
-    /// Begins to take in the bytes of a snapshot file made elsewhere.
+    /// Starts importing a snapshot file that was created elsewhere.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn import(&self) -> Result<SnapshotImport, Fault> {
         SnapshotImport::begin(Arc::clone(&self.inner))
     }
 
-    /// The published files, newest first.
+    /// Returns the published files, newest first.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn list(&self) -> Result<Vec<SnapshotFile>, Fault> {
         let mut files = Vec::new();
         for id in self.inner.ids()? {
@@ -219,11 +224,11 @@ impl SnapshotStore {
         Ok(files)
     }
 
-    /// The newest file whose digest is right, ready to be read. If there are damaged ones and no
-    /// snapshot, the log alone must reach back to the beginning, or this member must not start.
+    /// Returns the newest file with a valid digest, ready to be read. If there are only damaged files, the log must
+    /// reach back to the beginning, or this member must not start.
     ///
     /// # Errors
-    /// A fault of the disk other than in the files themselves.
+    /// A disk fault outside the snapshot files themselves.
     pub fn newest_verified(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
         let found = self.inner.find_good(1)?;
         let snapshot = match found.snapshot {
@@ -236,18 +241,18 @@ impl SnapshotStore {
         Ok(Found { snapshot, damaged: found.damaged })
     }
 
-    /// The older of the newest two good files: the log may be purged up to its position, no further.
+    /// Returns the older of the newest two good files. The log may be purged up to its position, and no further.
     ///
     /// # Errors
-    /// A fault of the disk other than in the files themselves.
+    /// A disk fault outside the snapshot files themselves.
     pub fn second_newest(&self) -> Result<Found<SnapshotSummary>, Fault> {
         self.inner.find_good(KEPT)
     }
 
-    /// Removes the files that are not wanted any more.
+    /// Removes the snapshots that match `unwanted`.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
         for id in self.inner.ids()?.into_iter().filter(|id| unwanted(*id)) {
             self.inner.remove_large(&self.inner.path(id))?;
@@ -256,29 +261,29 @@ impl SnapshotStore {
         self.inner.sync_dir()
     }
 
-    /// Streams the blocks of a staged backup, if it is here.
+    /// Streams the blocks of a staged backup, if this member has it.
     ///
     /// # Errors
-    /// A fault of the disk, or a damaged header.
+    /// A disk fault, or a damaged header.
     pub fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
         let Some(path) = self.inner.staged(digest)? else { return Ok(None) };
         SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.courtesy.give_way)
             .map(Some)
     }
 
-    /// The bytes of a staged backup, if it is here.
+    /// Streams the raw bytes of a staged backup, if this member has it.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn raw_staged(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
         let Some(path) = self.inner.staged(digest)? else { return Ok(None) };
         RawSnapshot::open(self.inner.open_file(&path)?).map(Some)
     }
 
-    /// Removes staged backups that are not wanted any more.
+    /// Removes the staged backups whose digests match `unwanted`.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn unstage(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
         for name in self.inner.names()? {
             if staged_digest(&name).is_some_and(|digest| unwanted(&digest)) {
@@ -288,18 +293,18 @@ impl SnapshotStore {
         self.inner.sync_dir()
     }
 
-    /// Whether what was noted last by `set_suspect` is that the state is in doubt.
+    /// Returns whether `set_suspect` has marked the state as suspect.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn is_suspect(&self) -> Result<bool, Fault> {
         Ok(self.inner.names()?.iter().any(|name| name == SUSPECT))
     }
 
-    /// Notes, durably, that the state that these files are of is in doubt, or no longer.
+    /// Durably marks the state in these snapshots as suspect, or clears the mark.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
         let path = self.inner.dir.join(SUSPECT);
         match (suspect, self.is_suspect()?) {
@@ -312,19 +317,19 @@ impl SnapshotStore {
         self.inner.sync_dir()
     }
 
-    /// Streams the blocks of one file; its digest is checked at the end of the stream.
+    /// Streams the blocks of one file. Its digest is checked at the end of the stream.
     ///
     /// # Errors
-    /// A fault of the disk, or a damaged header.
+    /// A disk fault, or a damaged header.
     pub fn read(&self, id: SnapshotId) -> Result<SnapshotReader, Fault> {
         let path = self.inner.path(id);
         SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.courtesy.give_way)
     }
 
-    /// The bytes of one file as they are, for download.
+    /// Streams the raw bytes of one file, for download.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
         RawSnapshot::open(self.inner.open_file(&self.inner.path(id))?)
     }
@@ -357,7 +362,7 @@ impl Inner {
         self.disk.remove(path).map_err(|error| Fault::io(format!("remove {}", path.display()), &error))
     }
 
-    /// Removes a file that may be large. As long as somebody reads from it, it is there under another name.
+    /// Removes a file that may be large. While it still has readers, it is kept under a temporary name.
     fn remove_large(&self, path: &Path) -> Result<(), Fault> {
         let doomed = self.temporary_path();
         {
@@ -367,12 +372,12 @@ impl Inner {
             state.rename_opened(path, &doomed);
             state.doomed.push(doomed);
         }
-        // A name that comes back after a crash must be that of a whole file.
+        // Sync the rename before truncating, so that a name that reappears after a crash refers to a complete file.
         self.sync_dir()?;
         self.free_doomed()
     }
 
-    /// Frees the space of removed files that nobody reads from any more.
+    /// Frees the space of removed files that have no readers left.
     fn free_doomed(&self) -> Result<(), Fault> {
         let free: Vec<PathBuf> = {
             let mut state = self.state.lock();
@@ -387,7 +392,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Gives a temporary file, which may be read from, its name.
+    /// Renames a temporary file, which may have readers, to its final name.
     fn name(&self, temporary: &Path, path: &Path, file: &Arc<dyn DiskFile>) -> std::io::Result<()> {
         let mut state = self.state.lock();
         self.disk.rename(temporary, path)?;
@@ -406,14 +411,14 @@ impl Inner {
         Ok(self.names()?.contains(&name).then(|| self.dir.join(name)))
     }
 
-    /// Keeps a flushed temporary file under its digest, beside the snapshots.
+    /// Renames a flushed temporary file to its digest, in the snapshot directory.
     fn stage(&self, temporary: &Path, file: &Arc<dyn DiskFile>, digest: &[u8; 32]) -> Result<(), Fault> {
         let path = self.dir.join(staged_name(digest));
         self.name(temporary, &path, file).map_err(|error| Fault::io("stage a backup", &error))?;
         self.sync_dir()
     }
 
-    /// The n-th newest good file, verifying those not yet verified.
+    /// Returns the n-th newest good file, verifying files as needed.
     fn find_good(&self, n: usize) -> Result<Found<SnapshotSummary>, Fault> {
         let mut damaged = Vec::new();
         let mut good = 0;
@@ -435,7 +440,7 @@ impl Inner {
         if let Some(checked) = self.state.lock().checked.get(&id) {
             return checked.clone();
         }
-        // A sector that cannot be read is damage like any other here: the older file may be whole.
+        // An unreadable sector counts as damage here, because the older file may still be intact.
         let checked = match self.verify(id) {
             Ok(summary) => Checked::Good(summary),
             Err(fault) => Checked::Damaged(fault),
@@ -453,7 +458,7 @@ impl Inner {
         Ok(summary)
     }
 
-    /// Gives a flushed temporary file its name, reads it back, and lets go of what is too old.
+    /// Renames a flushed temporary file to its final name, verifies it, and removes snapshots that are too old.
     fn publish(
         &self,
         temporary: &Path,

@@ -1,8 +1,8 @@
-//! An engine whose calls are watched: one that hangs or panics ends the process.
+//! A watchdog around an engine. A call that hangs or panics ends the process.
 //!
-//! Invariants: a panic inside the engine becomes a fault, never unwinds into the caller; a call
-//! outstanding for longer than the limit is reported to `fatal` once. The monitor counts its own
-//! wake-ups and so needs no clock. It must not know which engine it watches.
+//! Invariants: a panic inside the engine becomes a fault, and never unwinds into the caller. A call that runs longer
+//! than the limit is reported to `fatal` once. The monitor counts its own wake-ups, so it needs no clock. It must not
+//! know which engine it watches.
 
 use super::Fatal;
 use super::engine::{Engine, EngineBatch};
@@ -39,7 +39,7 @@ struct Calls {
 #[derive(Debug, Default)]
 struct State {
     tick: u64,
-    /// Per outstanding call: its name and the tick it began at. Free slots are reused.
+    /// The name and start tick of each outstanding call. Free slots are reused.
     slots: Vec<Option<(&'static str, u64)>>,
     free: Vec<usize>,
     stop: bool,
@@ -108,7 +108,7 @@ impl Calls {
             }
             state.tick += 1;
             let now = state.tick;
-            // One tick more, since a call may have begun just before a wake-up.
+            // Allow one extra tick, since a call may have begun just before a wake-up.
             let hung = state.slots.iter().flatten().find(|(_, began)| now - began > ticks_max).copied();
             if let (Some((name, _)), false) = (hung, reported) {
                 reported = true;
@@ -151,7 +151,7 @@ impl<E: Engine> Engine for Watched<E> {
         self.call("let_go", Engine::let_go)
     }
 
-    /// A look at a number, which cannot hang.
+    /// Not watched, because it only reads a counter and cannot hang.
     fn is_crowded(&self) -> bool {
         self.engine.is_crowded()
     }

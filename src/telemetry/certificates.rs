@@ -1,18 +1,18 @@
-//! When certificates end, as it is at the moment of a scrape.
+//! Metrics for certificate expiry times, sampled at each scrape.
 
 use super::sampled;
 use prometheus_client::registry::Registry;
 
-/// In seconds since 1970; 0 where there is none.
+/// Expiry times in seconds since 1970. 0 means that there is no such certificate.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CertificateEnds {
     pub server: u64,
-    /// The first of them.
+    /// The earliest expiry among the client CAs.
     pub client_authorities: u64,
     pub peer: u64,
 }
 
-/// Registers the names once per registry; `ends` is asked at each scrape.
+/// Registers the metrics. Call it once per registry. `ends` is called at each scrape.
 pub fn register(registry: &mut Registry, ends: impl Fn() -> CertificateEnds + Send + Sync + 'static) {
     sampled::register(registry, move || {
         let ends = ends();

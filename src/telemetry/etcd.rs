@@ -1,16 +1,16 @@
-//! The names that etcd's stock dashboards and alerts look for, on the same values as ours.
+//! Exports our metrics under the names that etcd's stock dashboards and alerts use.
 
 use super::member::Facts;
 use super::{Metrics, sampled};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Registers the names once per registry; `facts` is asked at each scrape.
+/// Registers the metrics. Call it once per registry. `facts` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, metrics: &Metrics, server_id: u64, facts: F)
 where
     F: Fn() -> Facts + Send + Sync + 'static,
 {
-    // A registry writes its own metrics before those of sub-registries: these are to come last.
+    // A registry writes its own metrics before those of sub-registries, so this puts etcd's names last.
     let registry = registry.sub_registry_with_labels(std::iter::empty());
     let id = Gauge::<i64>::default();
     id.set(1);
@@ -20,7 +20,7 @@ where
     registry.register("etcd_server_is_leader", "1 if this member leads", metrics.is_leader.clone());
     registry.register("etcd_server_leader_changes_seen", "Leader changes seen", metrics.leader_changes.clone());
     registry.register("etcd_server_proposals_committed", "Proposals committed", metrics.proposals_committed.clone());
-    // A proposal is answered once it is applied, so both are one number here.
+    // A proposal is answered once it is applied, so committed and applied share one counter.
     registry.register("etcd_server_proposals_applied", "Proposals applied", metrics.proposals_committed.clone());
     registry.register("etcd_server_proposals_pending", "Proposals pending", metrics.proposals_pending.clone());
     registry.register("etcd_server_proposals_failed", "Proposals failed", metrics.proposals_failed.clone());
@@ -43,7 +43,7 @@ where
     sampled::write_with(registry, move |encoder| {
         let facts = facts();
         for (name, help, value) in [
-            // What counts against the quota, as etcd's alerts compare the two.
+            // Report the bytes that count against the quota, because etcd's alerts compare size with quota.
             ("etcd_mvcc_db_total_size_in_bytes", "Live and retained logical bytes", facts.logical_bytes),
             ("etcd_mvcc_db_total_size_in_use_in_bytes", "Live and retained logical bytes", facts.logical_bytes),
             ("etcd_server_quota_backend_bytes", "Quota of logical bytes", facts.quota_bytes),

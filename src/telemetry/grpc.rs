@@ -1,4 +1,4 @@
-//! Calls of gRPC by the names that etcd's dashboards and alerts ask for.
+//! gRPC call metrics, under the names that etcd's dashboards and alerts use.
 
 use super::SECONDS;
 use crate::env::host_time;
@@ -9,7 +9,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use std::time::Duration;
 
-/// Of a method that there is, so that clients cannot make up labels.
+/// The labels of a gRPC method. Only existing methods get labels, so clients cannot invent new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct GrpcMethod {
     /// `unary`, `server_stream` or `bidi_stream`.
@@ -35,7 +35,7 @@ pub struct GrpcMetrics {
     sent: Counter,
 }
 
-/// By number, as Go's library writes them.
+/// gRPC status names, indexed by code and spelled as in the Go library.
 const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -74,7 +74,7 @@ impl GrpcMetrics {
     #[must_use]
     pub fn new(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        // As in `etcd`: these come after ours.
+        // As in the `etcd` module, a sub-registry puts these after our own metrics.
         let registry = registry.sub_registry_with_labels(std::iter::empty());
         registry.register("grpc_server_started", "Calls begun", metrics.started.clone());
         registry.register("grpc_server_handled", "Calls ended, by their code", metrics.handled.clone());
@@ -97,7 +97,7 @@ impl GrpcMetrics {
     }
 }
 
-/// Counts as ended when dropped: cancelled, unless its end was noted.
+/// A call in progress. Dropping it counts it as finished, with status `Canceled` unless `note_end` was called.
 #[derive(Debug)]
 pub struct GrpcCall {
     metrics: GrpcMetrics,

@@ -1,5 +1,5 @@
-//! Counters and durations of requests, by operation and class of status: handles are made once, so
-//! that an observation is a few atomic additions.
+//! Request counts and durations, by operation and status class. The handles are created once, so an observation costs
+//! only a few atomic additions.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -22,7 +22,7 @@ struct DurationLabels {
     operation: &'static str,
 }
 
-/// One entry per operation, in the order given to `new`.
+/// The HTTP metrics, with one entry per operation in the order given to `new`.
 #[derive(Debug, Clone)]
 pub struct HttpMetrics {
     operations: Vec<OperationMetrics>,
@@ -36,7 +36,7 @@ struct OperationMetrics {
 }
 
 impl HttpMetrics {
-    /// Registers `tenure_http_…`. The operations are the label's only values.
+    /// Registers `tenure_http_…`. The `operation` label only takes the values in `operations`.
     #[must_use]
     pub fn new(registry: &mut Registry, operations: &[&'static str]) -> Self {
         let registry = registry.sub_registry_with_prefix("tenure_http");
@@ -61,7 +61,7 @@ impl HttpMetrics {
         Self { operations, panics }
     }
 
-    /// Out of range indexes and statuses are not counted.
+    /// Records a request. An operation index or status that is out of range is not counted.
     pub fn observe(&self, operation: usize, status: u16, took: Option<Duration>) {
         if let Some(metrics) = self.operations.get(operation) {
             if let Some(counter) =

@@ -17,7 +17,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
-/// Libraries that say more at info and debug than an operator wants.
+/// Libraries that log more at info and debug than an operator wants.
 const QUIET_LIBRARIES: [(&str, LevelFilter); 6] = [
     ("openraft", LevelFilter::ERROR),
     ("sled", LevelFilter::WARN),
@@ -46,14 +46,14 @@ pub enum LogError {
     Gone,
 }
 
-/// A handle on the level of a running process.
+/// A handle for changing the log level of the running process.
 #[derive(Clone)]
 pub struct LogControl {
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    /// `None` where nothing was installed: tests, and embedders with logs of their own.
+    /// `None` if no subscriber was installed, as in tests and in embedders that do their own logging.
     reload: Option<reload::Handle<Targets, Registry>>,
     level: Mutex<Level>,
 }
@@ -61,7 +61,7 @@ struct Shared {
 #[derive(Debug)]
 struct Level {
     current: Spec,
-    /// Counts changes, so that a revert that was overtaken does nothing.
+    /// Counts level changes, so that a timed revert does nothing if the level was changed again.
     change: u64,
 }
 
@@ -71,7 +71,7 @@ impl fmt::Debug for LogControl {
     }
 }
 
-/// A level for everything, and others for some targets: `[target=]level`, separated by commas.
+/// A default log level with overrides for some targets, written as `[target=]level` separated by commas.
 #[derive(Debug, Clone)]
 struct Spec {
     text: String,
@@ -89,12 +89,12 @@ impl Spec {
                 Some((target, text)) => spec.targets.push((target.to_owned(), level(text).ok_or_else(unknown)?)),
             }
         }
-        // Only what the filter's own syntax refuses in a target is left to fail.
+        // The levels are valid by now, so this only fails if the filter's syntax rejects a target.
         spec.directives().try_for_each(|directive| directive.parse::<Targets>().map(drop)).map_err(|_| unknown())?;
         Ok(spec)
     }
 
-    /// A library stays quiet at every level, unless it is asked for by name.
+    /// Returns the per-target filter directives. A noisy library stays quiet at every level unless the spec names it.
     fn directives(&self) -> impl Iterator<Item = String> {
         let unasked = |library: &str| {
             let within = |target: &str| {
@@ -147,7 +147,8 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
     }
 }
 
-/// Escapes control characters. Newlines stay, but further lines are indented so that they cannot pass for log entries.
+/// Escapes control characters. Newlines stay, but continuation lines are indented so that they cannot pass for log
+/// entries.
 fn escape_controls(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -179,7 +180,7 @@ impl LogControl {
         Self { shared: Arc::new(Shared { reload, level: Mutex::new(Level { current, change: 0 }) }) }
     }
 
-    /// Controls nothing but remembers its level.
+    /// Returns a handle that remembers its level but is not connected to a subscriber.
     #[must_use]
     pub fn detached() -> Self {
         let info = Spec { text: "info".to_owned(), everything: LevelFilter::INFO, targets: Vec::new() };
@@ -191,12 +192,12 @@ impl LogControl {
         self.shared.level.lock().current.text.clone()
     }
 
-    /// Sets the level for good.
+    /// Sets the level permanently.
     pub fn set(&self, level: &str) -> Result<(), LogError> {
         self.change(Spec::parse(level)?, None).map(drop)
     }
 
-    /// Sets the level for a while; then it goes back to what it was, unless it was changed again.
+    /// Sets the level for `duration`. The previous level is then restored, unless the level was changed again.
     pub fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
         let before = self.shared.level.lock().current.clone();
         let Some(mine) = self.change(Spec::parse(level)?, None)? else { return Ok(()) };
@@ -210,7 +211,8 @@ impl LogControl {
         Ok(())
     }
 
-    /// `expected` is the change that must still be the last one; gives this change's number.
+    /// Changes the level and returns the number of this change. If `expected` is given and is no longer the latest
+    /// change, does nothing and returns `None`.
     fn change(&self, to: Spec, expected: Option<u64>) -> Result<Option<u64>, LogError> {
         let mut level = self.shared.level.lock();
         if expected.is_some_and(|expected| expected != level.change) {

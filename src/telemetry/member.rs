@@ -1,4 +1,4 @@
-//! What a member knows of itself and of the others, as it is at the moment of a scrape.
+//! Metrics about this member and its peers, sampled at each scrape.
 
 use super::peers::PeerMetrics;
 use super::sampled::{family, gauge, number, write_with};
@@ -7,19 +7,19 @@ use prometheus_client::registry::Registry;
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub files_bytes: u64,
-    /// Live and kept data, as the quota counts it.
+    /// Bytes of live data and retained history, as the quota counts them.
     pub logical_bytes: u64,
     pub quota_bytes: u64,
     pub leases: u64,
-    /// All that there are, and whether they are on.
+    /// Every alarm, and whether it is on.
     pub alarms: Vec<(&'static str, bool)>,
     /// The other members' ids and names.
     pub peers: Vec<(u64, String)>,
-    /// Of all members, if this one leads.
+    /// The replication status of all members, if this member is the leader.
     pub followed: Vec<Followed>,
 }
 
-/// What the leader knows of a member.
+/// A member's replication status, as the leader sees it.
 #[derive(Debug, Clone)]
 pub struct Followed {
     pub name: String,
@@ -27,7 +27,7 @@ pub struct Followed {
     pub lag_entries: u64,
 }
 
-/// Registers the names once per registry; `facts` is asked at each scrape.
+/// Registers the metrics. Call it once per registry. `facts` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, peers: PeerMetrics, facts: F)
 where
     F: Fn() -> Facts + Send + Sync + 'static,
@@ -90,7 +90,7 @@ mod tests {
             "tenure_raft_member_lag_entries{member=\"n2\"} 12",
             "tenure_peer_round_trip_seconds_bucket{le=\"0.005\",peer=\"n2\"} 1",
             "tenure_peer_failures_total{peer=\"n2\"} 1",
-            // Nothing has failed there yet.
+            // The series exists although no call to this peer has failed yet.
             "tenure_peer_failures_total{peer=\"n\\\"3\"} 0",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing in\n{text}");

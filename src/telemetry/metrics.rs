@@ -6,7 +6,7 @@ use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Hist
 use prometheus_client::registry::{Registry, Unit};
 use std::sync::atomic::AtomicU64;
 
-/// Cheap to clone: every metric is a shared handle.
+/// A node's metrics. Cloning is cheap, because every metric is a shared handle.
 #[derive(Debug, Clone)]
 pub struct Metrics {
     pub wal_fsync: Histogram,
@@ -51,7 +51,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes all metrics and registers them under `tenure_…`.
+    /// Creates all metrics and registers them under `tenure_…`.
     #[must_use]
     pub fn new(registry: &mut Registry) -> Self {
         let registry = registry.sub_registry_with_prefix("tenure");

@@ -1,6 +1,6 @@
-//! Metrics and tracing set-up (rank 0). Every metric's name is in here (`metrics`, `http`, `process`,
-//! `grpc`, `etcd`, `watch`, `peers`, `member`, `certificates`); a registry per node, so that several nodes in one process do not share counters. It must
-//! not know business types.
+//! Metrics and tracing setup (rank 0). Every metric name is defined here (`metrics`, `http`, `process`, `grpc`, `etcd`,
+//! `watch`, `peers`, `member`, `certificates`). Each node has its own registry, so that several nodes in one process do
+//! not share counters. It must not know business types.
 
 pub mod certificates;
 pub mod etcd;
@@ -19,5 +19,5 @@ pub use logs::{LogControl, LogError, LogFormat};
 pub use metrics::Metrics;
 pub use prometheus_client::registry::Registry;
 
-/// The buckets of most histograms of durations.
+/// The bucket bounds of most duration histograms.
 const SECONDS: [f64; 14] = [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];

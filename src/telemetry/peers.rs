@@ -1,5 +1,5 @@
-//! Traffic and calls between members. They are counted by the peer's id. Who the peers are, and what label each has, is
-//! asked at a scrape: so all have their series before anything fails, and none outlives its member.
+//! Metrics for traffic and calls between members, counted by peer id. The list of peers and their labels is fetched at
+//! each scrape. So every peer has its series before anything fails, and a removed member's series disappears.
 
 use super::SECONDS;
 use super::sampled::family;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone, Default)]
 pub struct PeerMetrics {
-    /// Of messages, without what HTTP/2 and TLS add.
+    /// Message bytes, excluding HTTP/2 and TLS overhead.
     pub sent_bytes: Counter,
     pub received_bytes: Counter,
     calls: Arc<Mutex<BTreeMap<u64, PeerCalls>>>,
@@ -23,7 +23,7 @@ pub struct PeerMetrics {
 #[derive(Debug, Clone)]
 pub struct PeerCalls {
     pub failures: Counter,
-    /// Of heartbeats.
+    /// The round-trip time of heartbeats.
     pub round_trip: Histogram,
 }
 
@@ -34,7 +34,7 @@ impl Default for PeerCalls {
 }
 
 impl PeerMetrics {
-    /// To be kept by who counts, so that a call costs no search.
+    /// Returns the metrics for calls to one peer. Keep the result, to avoid a lookup on every call.
     #[must_use]
     pub fn calls_to(&self, id: u64) -> PeerCalls {
         self.calls.lock().entry(id).or_default().clone()

@@ -1,6 +1,5 @@
-//! The process as the operating system sees it: memory, processor time, file descriptors, under the
-//! names every Prometheus client library uses. Read from `/proc` at each scrape; where there is no
-//! `/proc`, the metrics are simply absent.
+//! Process metrics (memory, CPU time, file descriptors) under the standard Prometheus names. They are read from `/proc`
+//! at each scrape, and are absent on systems without it.
 
 use super::sampled::gauge;
 use prometheus_client::collector::Collector;
@@ -15,7 +14,7 @@ const CLOCK_TICKS: f64 = 100.0;
 #[derive(Debug)]
 struct ProcessCollector;
 
-/// Registers the metrics to be written after those registered before.
+/// Registers the process metrics so that they are written after those registered earlier.
 pub fn register(registry: &mut Registry) {
     registry.sub_registry_with_labels(std::iter::empty()).register_collector(Box::new(ProcessCollector));
 }
@@ -55,14 +54,14 @@ fn usage() -> Option<Usage> {
     parse_stat(&fs::read_to_string("/proc/self/stat").ok()?)
 }
 
-/// Resident memory of this process, if the system tells.
+/// Returns the resident memory of this process, if the system reports it.
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     usage().map(|usage| usage.resident_bytes)
 }
 
 fn open_files() -> Option<u64> {
-    // The directory is open while it is read, which is one more than without us.
+    // Do not count the descriptor that is open to read the directory.
     Some((fs::read_dir("/proc/self/fd").ok()?.count() as u64).saturating_sub(1))
 }
 
@@ -71,10 +70,10 @@ fn files_max(limits: &str) -> Option<u64> {
     line.split_whitespace().nth(3)?.parse().ok()
 }
 
-/// The fields of `proc(5)`'s stat behind the command name, which may itself hold spaces and brackets.
+/// Parses the `stat` file of `proc(5)`. It skips the command name, which may contain spaces and parentheses.
 fn parse_stat(stat: &str) -> Option<Usage> {
     let (_, rest) = stat.rsplit_once(')')?;
-    // Field 3 (state) is at 0 here.
+    // Index 0 is field 3 (state).
     let fields: Vec<&str> = rest.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     let ticks = u32::try_from(field(14)?.checked_add(field(15)?)?).unwrap_or(u32::MAX);

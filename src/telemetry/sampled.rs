@@ -1,5 +1,5 @@
-//! Metrics whose values are asked for at each scrape, so that nobody has to keep them up to date. It
-//! must not know what they measure.
+//! Metrics that are sampled at each scrape, so that no code has to keep them up to date. It must not know what they
+//! measure.
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -7,17 +7,17 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::fmt::{self, Debug};
 
-/// Name, help and value.
+/// A gauge's name, help text and value.
 pub(super) type Row = (&'static str, &'static str, u64);
 
-/// Registers the rows' names once per registry; `sample` is asked at each scrape.
+/// Registers one gauge per row. Call it once per registry. `sample` is called at each scrape.
 pub(super) fn register<const N: usize>(registry: &mut Registry, sample: impl Fn() -> [Row; N] + Send + Sync + 'static) {
     write_with(registry, move |encoder| {
         sample().into_iter().try_for_each(|(name, help, value)| gauge(encoder, name, help, value))
     });
 }
 
-/// For what has labels: `write` writes its metrics into each scrape.
+/// Registers a callback that writes its own metrics into each scrape. Use it for metrics with labels.
 pub(super) fn write_with<F>(registry: &mut Registry, write: F)
 where
     F: Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
@@ -52,7 +52,7 @@ pub(super) fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str,
     metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
-/// Writes a metric with a series for each value of a label; nothing if there is none.
+/// Writes a metric with one series per label value. Writes nothing if there are no series.
 pub(super) fn family<M: EncodeMetric>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,

@@ -1,19 +1,19 @@
-//! How far watch streams lag, as it is at the moment of a scrape.
+//! Metrics for the lag of watch streams, sampled at each scrape.
 
 use super::sampled;
 use prometheus_client::registry::Registry;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct WatchLag {
-    /// Of the stream that is furthest behind.
+    /// The lag, in revisions, of the stream that is furthest behind.
     pub slowest_revisions: u64,
-    /// Streams that are served from history now.
+    /// The number of streams currently served from history.
     pub catching_up: u64,
-    /// Handed to streams and not yet taken by their readers.
+    /// Bytes handed to streams but not yet read by their clients.
     pub buffered_bytes: u64,
 }
 
-/// Registers the names once per registry; `lag` is asked at each scrape.
+/// Registers the metrics. Call it once per registry. `lag` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, lag: F)
 where
     F: Fn() -> WatchLag + Send + Sync + 'static,

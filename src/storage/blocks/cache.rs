@@ -1,11 +1,11 @@
-//! A few verified blocks in memory, so that reads of one neighbourhood do not fetch and check the
-//! same block again and again. Bounded by its slots and by the largest block it takes.
+//! A small cache of verified blocks, so that nearby reads do not fetch and check the same block repeatedly. Its size is
+//! bounded by the number of slots and the largest block that it accepts.
 
 use crate::model::limits;
 use crate::storage::record::Block;
 use parking_lot::Mutex;
 
-/// Direct-mapped by the block's id, which is never used twice.
+/// A direct-mapped cache keyed by block id. Ids are never reused.
 #[derive(Debug)]
 pub(super) struct BlockCache {
     slots: Vec<Mutex<Option<(u64, Block)>>>,
@@ -28,7 +28,7 @@ impl BlockCache {
     }
 
     pub(super) fn insert(&self, id: u64, block: &Block) {
-        // Larger ones hold one large value and are not worth a slot.
+        // A larger block holds a single large value and is not worth a slot.
         if block.size() <= limits::BLOCK_CACHE_BLOCK_BYTES_MAX
             && let Some(slot) = self.slot(id)
         {

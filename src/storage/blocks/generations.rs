@@ -1,12 +1,13 @@
-//! The engines under the block store, one after another in time: an engine that is full is followed
-//! by an empty one, is never written again, and goes as a whole.
+//! The sequence of engines under the block store. When an engine is full, an empty one takes over the writes. The full
+//! one is never written again, and is eventually deleted as a whole.
 //!
-//! Engines grow with every write and give nothing back, so space is only ever freed by dropping one.
-//! One goes when its last block has gone; while all files together are too large for their content,
-//! what is left of the sparsest is copied to the newest, in small chunks between commits. An engine that
-//! was full from the beginning, a snapshot's file, is one of them. The map
-//! says for every block which engine has it, so readers need not know, and one that still reads from
-//! a replaced engine keeps it alive.
+//! Engines grow with every write and never shrink, so dropping one is the only way to free space. An engine is dropped
+//! when its last block is gone. While the files together are too large for their content, the remaining blocks of the
+//! sparsest engine are copied to the newest, in small chunks between commits. A loaded snapshot file counts as an
+//! engine that was full from the start.
+//!
+//! The block map records which engine holds each block, so readers need not know. A reader that still uses a replaced
+//! engine keeps it alive.
 
 use crate::model::Fault;
 use crate::storage::engine::Engine;
@@ -15,29 +16,30 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
-/// Above this share of its file an engine's content is not worth a copy: about half is as dense as a
-/// file of sled's gets.
+/// An engine whose content fills at least this share of its file is not worth copying. sled's files do not get much
+/// more than half full.
 const SPARSE_PERCENT: u64 = 40;
 
-/// The number of a history, and where one of its blocks begins.
+/// Identifies a block by the number of its history and the position of its first record.
 pub(super) type BlockPlace = (u64, Place);
 
-/// When to begin the next engine, and with what.
+/// The policy for when to start a new engine, and how to create it.
 #[derive(Clone)]
 pub struct Rotation {
-    /// Makes an empty engine.
+    /// Creates an empty engine.
     pub factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>,
-    /// An engine is full at this many bytes, or at this share of all engines' bytes if that is more.
+    /// An engine is full at this many bytes, or at 1/`full_share` of all engines' bytes if that is more.
     pub full_bytes_min: u64,
     pub full_share: u64,
-    /// All files may have this many percent of their content's bytes, and `full_bytes_min` in any case.
+    /// The allowed total size of all files, as a percentage of their content. `full_bytes_min` is always allowed.
     pub factor_percent: u64,
-    /// With more engines than that, the one with the least content is copied to the newest.
+    /// The maximum number of engines. Beyond it, the one with the least content is copied to the newest.
     pub engines_max: usize,
 }
 
 impl Rotation {
-    /// Full at 24 MiB or an eighth of the whole; up to 1.8 times the content; up to sixteen engines.
+    /// Returns the default policy: an engine is full at 24 MiB or an eighth of the total, files may take 1.8 times
+    /// their content, and there are at most sixteen engines.
     #[must_use]
     pub fn new(factory: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>) -> Self {
         Self { factory, full_bytes_min: 24 << 20, full_share: 8, factor_percent: 180, engines_max: 16 }
@@ -63,19 +65,19 @@ impl Debug for Rotation {
     }
 }
 
-/// An engine and what the map says is in it.
+/// An engine, and the blocks that the map assigns to it.
 #[derive(Debug)]
 pub(super) struct Generation {
-    /// Never used twice.
+    /// The engine's number. Numbers are never reused.
     pub(super) number: u64,
     pub(super) engine: Arc<dyn Engine>,
     pub(super) blocks: BTreeSet<BlockPlace>,
     content_bytes: u64,
-    /// As last measured.
+    /// The file size when it was last measured.
     pub(super) file_bytes: u64,
 }
 
-/// All engines in use, oldest first. The last one, which is always there, takes the writes.
+/// All engines in use, oldest first. The newest always exists and receives the writes.
 #[derive(Debug)]
 pub(super) struct Generations {
     pub(super) newest: Generation,
@@ -113,7 +115,7 @@ impl Generations {
         self.all().find(|generation| generation.number == number).map(|generation| Arc::clone(&generation.engine))
     }
 
-    /// One that was read so much that it is to let go of what it keeps.
+    /// Returns an engine that has been read so much that it should release its cached pages.
     pub(super) fn crowded(&self) -> Option<Arc<dyn Engine>> {
         self.all().find(|generation| generation.engine.is_crowded()).map(|generation| Arc::clone(&generation.engine))
     }
@@ -130,7 +132,7 @@ impl Generations {
         }
     }
 
-    /// An engine that is never written to, and has what is added to it.
+    /// Adds a read-only engine that already holds blocks. They are registered with `add_stored`.
     pub(super) fn adopt(&mut self, number: u64, engine: Arc<dyn Engine>) {
         self.older.push(Generation::new(number, engine));
     }
@@ -154,7 +156,8 @@ impl Generations {
         self.all().map(|generation| generation.file_bytes).sum()
     }
 
-    /// The engine to copy from: of too many the emptiest, of too large ones the sparsest.
+    /// Returns the engine whose blocks should be copied out, if any. With too many engines, that is the one with the
+    /// least content. With files that are too large, it is the sparsest.
     pub(super) fn to_empty(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
         if self.count() > rotation.engines_max {
             return self.older.iter().min_by_key(|generation| generation.content_bytes);
@@ -162,7 +165,7 @@ impl Generations {
         if !rotation.is_outgrown(self.file_bytes(), content_bytes) {
             return None;
         }
-        // In hundredths of percents: files are far below 2^50 bytes.
+        // The share is in hundredths of a percent. This cannot overflow, since files are far below 2^50 bytes.
         let share = |generation: &Generation| generation.content_bytes * 10_000 / generation.file_bytes.max(1);
         let sparse = self.older.iter().filter(|generation| generation.is_sparse());
         sparse.min_by_key(|generation| share(generation))
@@ -172,7 +175,7 @@ impl Generations {
         self.older.push(std::mem::replace(&mut self.newest, next));
     }
 
-    /// Takes out those of which nothing is needed.
+    /// Removes and returns the older engines that have no blocks left.
     pub(super) fn take_empty(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
         self.older.extract_if(.., |generation| generation.blocks.is_empty()).map(|generation| generation.engine)
     }
@@ -189,7 +192,7 @@ mod tests {
         Rotation::new(Arc::new(|| Err(Fault::Invariant("unused".into()))))
     }
 
-    /// Engines with that much of content and file; the last one is the newest.
+    /// Builds engines from (content, file size) pairs in MiB. The last one is the newest.
     fn generations(engines: &[(u64, u64)]) -> Generations {
         let mut all = Generations::new(0, Arc::new(MemoryEngine::new()));
         for (number, (content, file)) in (1..).zip(engines) {

@@ -1,13 +1,17 @@
-//! Block stores: all records of a history, packed into blocks of about 14 KiB in engines that many histories share.
+//! Block stores. Each holds all records of one history, packed into blocks of about 14 KiB, in engines that many
+//! histories share.
 //!
-//! Writes gather in a tail in memory; a full tail is sealed into a block, and a write-behind thread
-//! hands blocks to the newest engine, several per commit. Tail and unwritten blocks are served from
-//! memory. A map in memory says where each block lies and how much of it is still needed; a block
-//! never changes, and what the map has forgotten goes with its whole engine (`generations`).
+//! Writes collect in an in-memory tail. A full tail is sealed into a block, and a write-behind thread commits blocks to
+//! the newest engine, several at a time. The tail and unwritten blocks are served from memory. An in-memory map records
+//! where each block is and how much of it is still live. Blocks never change. The space of a block that has left the
+//! map is freed when its whole engine is dropped (`generations`).
 //!
-//! Invariants: records arrive in rising order and a batch is seen whole or not at all; every record
-//! is found at every moment until a trim removed it; only the write-behind thread writes to an engine.
-//! Nothing here is durable. It must not know keys, leases, compaction's rules or which engine is below.
+//! Invariants:
+//! - Records arrive in ascending order, and a batch becomes visible atomically.
+//! - Every record is readable at all times until a trim removes it.
+//! - Only the write-behind thread writes to an engine.
+//!
+//! Nothing here is durable. It must not know keys, leases, the rules of compaction or which engine is used.
 
 mod cache;
 mod generations;
@@ -33,23 +37,23 @@ use std::fmt::{self, Debug};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-/// Runs an engine commit and may time it.
+/// A wrapper that runs an engine commit, for example to time it.
 pub type Probe = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
-    /// Told of every fault of the engine or of its content; should not return control for long.
+    /// Called on an engine fault or corrupt content. The process should end soon afterwards.
     pub fatal: Fatal,
-    /// Must call its argument exactly once.
+    /// Wraps every engine commit. It must call its argument exactly once.
     pub around_commit: Probe,
-    /// When to begin the next engine; `None`: never.
+    /// When to start a new engine. `None` means never.
     pub rotation: Option<Rotation>,
-    /// Bytes sealed and not yet in the engine; `append` waits at it.
+    /// Maximum bytes sealed but not yet written to the engine. At the limit, `append` waits.
     pub pending_bytes_max: usize,
 }
 
 impl BlockOptions {
-    /// One engine for all, no timing.
+    /// Returns options with a single engine and no commit timing.
     #[must_use]
     pub fn new(fatal: Fatal) -> Self {
         Self {
@@ -74,32 +78,32 @@ impl Debug for BlockOptions {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BlockStats {
     pub blocks: u64,
-    /// In sealed blocks, and how much of that is still needed (an estimate between trims).
+    /// The records in sealed blocks. The `live_` fields count what is still needed, and are estimates between trims.
     pub records: u64,
     pub live_records: u64,
     pub bytes: u64,
     pub live_bytes: u64,
     pub tail_records: u64,
     pub tail_bytes: u64,
-    /// Sealed and not yet in the engine.
+    /// Bytes sealed but not yet written to the engine.
     pub pending_bytes: u64,
     pub pins: u64,
-    /// Engines in use, and begun since the start.
+    /// The number of engines in use, and the number created since startup.
     pub engines: u64,
     pub engines_begun: u64,
 }
 
-/// One history. Others may share its engines and the thread that writes to them.
+/// The store of one history. Other stores may share its engines and its write-behind thread.
 #[derive(Debug)]
 pub struct BlockStore {
     shared: Arc<Shared>,
     writer: Arc<Writer>,
     number: u64,
-    /// One trim at a time.
+    /// Ensures that only one trim runs at a time.
     trimming: Mutex<()>,
 }
 
-/// The write-behind thread, which ends with the last history.
+/// The write-behind thread. It stops when the last store that shares it is dropped.
 #[derive(Debug)]
 struct Writer {
     shared: Arc<Shared>,
@@ -110,9 +114,9 @@ struct Writer {
 struct Shared {
     options: BlockOptions,
     state: Mutex<State>,
-    /// Work for the writer: something was queued, or the store is closing.
+    /// Wakes the writer when something was queued or the store is closing.
     work: Condvar,
-    /// Blocks reached the engine, or the store failed or closed.
+    /// Notified when blocks have reached the engine, or the store has failed or closed.
     progress: Condvar,
     cache: BlockCache,
 }
@@ -139,15 +143,15 @@ impl BlockStore {
         Ok(Self { shared, writer, number: 1, trimming: Mutex::new(()) })
     }
 
-    /// Another history, empty, over the same engines.
+    /// Creates another, empty history that shares this store's engines.
     #[must_use]
     pub fn beside(&self) -> Self {
         let number = self.shared.state.lock().begin();
         Self { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer), number, trimming: Mutex::new(()) }
     }
 
-    /// Adds the records of one applied batch, in rising order and above all before them. They are
-    /// readable on return. Waits while too many bytes are on their way to the engine.
+    /// Appends the records of one applied batch. They must be in ascending order and come after all earlier records.
+    /// They are readable on return. Waits while too many bytes are queued for the engine.
     ///
     /// # Errors
     /// A fault if the order is violated, or the store has failed or is closed.
@@ -155,19 +159,19 @@ impl BlockStore {
         if records.is_empty() { Ok(()) } else { self.add(|mut opened| opened.append(records)) }
     }
 
-    /// Takes an engine that has blocks already, of which `append_encoded` is then told. It is only read from.
+    /// Adds a read-only engine that already holds blocks. Register those blocks afterwards with `append_encoded`.
     ///
     /// # Errors
-    /// A fault of the engine, or if this store is not new.
+    /// A fault if the engine fails, or if this store is not new.
     pub fn adopt(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
         let file_bytes = engine.disk_bytes()?;
         self.shared.state.lock().engines.adopt(engine, file_bytes)
     }
 
-    /// As `append`, with whole blocks that an image brought.
+    /// Like `append`, but takes whole encoded blocks from a snapshot image.
     ///
     /// # Errors
-    /// As `append`.
+    /// Same as `append`.
     pub fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
         if blocks.is_empty() { Ok(()) } else { self.add(|mut opened| opened.append_encoded(blocks)) }
     }
@@ -188,16 +192,17 @@ impl BlockStore {
         appended.inspect_err(|fault| self.shared.fail(fault))
     }
 
-    /// Tells that a record is no longer needed by anyone who holds no pin: once per record, after
-    /// trims' `keep` began to say so too, and from the thread that trims. A block whose records were
-    /// all told dead is dropped unread; a wrong word costs an examination, never a record.
+    /// Reports that a record is no longer needed, except by holders of a pin. Call it once per record, from the thread
+    /// that trims, and only once the `keep` function of trims rejects the record too. A block whose records have all
+    /// been reported dead is dropped without being read. A wrong report causes an extra examination, but never loses a
+    /// record.
     pub fn note_dead(&self, main: Revision, sub: u32) {
         if let Some(history) = self.shared.state.lock().history(self.number) {
             history.note_dead((main, sub));
         }
     }
 
-    /// Holds back every trim of records up to `main` until the pin is dropped.
+    /// Prevents trims from removing records up to revision `main` until the pin is dropped.
     #[must_use]
     pub fn pin(&self, main: Revision) -> Pin {
         if let Some(history) = self.shared.state.lock().history(self.number) {
@@ -206,13 +211,13 @@ impl BlockStore {
         Pin { shared: Arc::clone(&self.shared), number: self.number, main }
     }
 
-    /// What is on its way to the engines, and these themselves, are those of all histories.
+    /// Returns this history's statistics. The pending bytes and engine counts cover all histories.
     #[must_use]
     pub fn stats(&self) -> BlockStats {
         self.shared.state.lock().stats(self.number)
     }
 
-    /// Waits until every sealed block is in the engine and nothing is to be copied between engines.
+    /// Waits until every sealed block is in the engine and no copying between engines is left to do.
     ///
     /// # Errors
     /// A fault if the store has failed or is closed.
@@ -228,8 +233,8 @@ impl BlockStore {
         state.engines.usable()
     }
 
-    /// Ends the write-behind thread and waits for it. Nothing is lost that the log does not have:
-    /// blocks on their way to the engine are dropped. Later calls are refused, of every history.
+    /// Stops the write-behind thread and waits for it. Unwritten blocks are dropped, which loses nothing because the
+    /// log has their content. Later calls fail, on every history that shares the thread.
     pub fn close(&self) {
         self.writer.close();
     }
@@ -248,7 +253,7 @@ impl Writer {
         self.shared.work.notify_all();
         self.shared.progress.notify_all();
         if let Some(thread) = self.thread.lock().take() {
-            // It turns its own panics into faults, so joining cannot fail.
+            // The thread turns its own panics into faults, so joining cannot fail.
             drop(thread.join());
         }
     }
@@ -261,11 +266,11 @@ impl Drop for Writer {
 }
 
 impl Shared {
-    /// Ends the store: every later call is refused, and the process is told to end.
+    /// Marks the store as failed, so that every later call is refused, and calls `fatal` to end the process.
     fn fail(&self, fault: &Fault) {
         let first = {
             let mut state = self.state.lock();
-            // What goes wrong after the end is its consequence.
+            // Errors after a failure or close are only its consequences, so they are not reported.
             let first = state.engines.usable().is_ok();
             if first {
                 state.engines.failed = Some(fault.clone());
@@ -307,7 +312,7 @@ impl Drop for Pin {
     }
 }
 
-/// The engine's key of a block: byte order is the order of the ids.
+/// Returns a block's key in the engine. Keys sort in the order of the ids.
 fn engine_key(id: u64) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(&id.to_be_bytes())
 }

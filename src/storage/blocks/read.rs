@@ -1,5 +1,5 @@
-//! Reading records: one by its place, or a run of whole revisions. Readers take the state's lock
-//! only to look at the map; engine calls are made without it.
+//! Reads records: a single one by position, or a run of whole revisions. Readers hold the state lock only to consult
+//! the block map, never during engine calls.
 
 use super::state::Opened;
 use super::state::{BlockInfo, Engines, History, Sealed, SealedContent};
@@ -9,13 +9,13 @@ use crate::storage::engine::Engine;
 use crate::storage::record::{Block, Place, Record};
 use std::sync::Arc;
 
-/// Where the block of some records is.
+/// Where a block can be read from.
 pub(super) enum Source {
     Memory(Arc<Sealed>),
     Engine(Arc<dyn Engine>),
 }
 
-/// A block of the map, as it was when looked up.
+/// A block's map entry at the time of the lookup.
 pub(super) struct Located {
     pub(super) first: Place,
     pub(super) last: Place,
@@ -25,12 +25,12 @@ pub(super) struct Located {
 
 /// The content of a block.
 pub(super) enum Content {
-    /// Of records.
+    /// A pending block whose records are not encoded yet.
     Memory(Arc<Sealed>),
     Stored(Block),
 }
 
-/// A block as a walk over all blocks finds it.
+/// A block as returned by a scan over all blocks.
 #[derive(Debug)]
 pub struct WalkedBlock {
     pub first: Place,
@@ -59,7 +59,7 @@ impl Content {
         }
     }
 
-    /// The first record from `place` on: its revision, and when it was written.
+    /// Returns the revision and write time of the first record at or after `place`.
     fn first_from(&self, place: Place) -> Result<Option<(Revision, u64)>, Fault> {
         match self {
             Self::Memory(sealed) => {
@@ -77,7 +77,7 @@ impl Content {
         }
     }
 
-    /// Shows the records from `place` on to the walk, until it has enough.
+    /// Feeds the records from `place` on into `walk`, until it is full.
     fn walk(&self, place: Place, walk: &mut Walk<'_>) -> Result<(), Fault> {
         match self {
             Self::Memory(sealed) => {
@@ -93,7 +93,8 @@ impl Content {
                     }
                     taken != Passed::Full
                 })?;
-                // Most of a block may be kept by its records; a few of them get bytes of their own.
+                // Records that make up most of a block may share its buffer. Copy smaller selections, so that they do
+                // not keep it alive.
                 if (walk.bytes - bytes_before) * 2 < block.size() {
                     walk.records[before..].iter_mut().for_each(|record| *record = record.detached());
                 }
@@ -102,7 +103,7 @@ impl Content {
         }
     }
 
-    /// Shows every record in order; they may share the block's bytes.
+    /// Visits every record in order. The records may share the block's buffer.
     pub(super) fn for_each(&self, mut visit: impl FnMut(Record)) -> Result<(), Fault> {
         match self {
             Self::Memory(sealed) => {
@@ -117,7 +118,7 @@ impl Content {
 }
 
 impl Engines {
-    /// A block of a map.
+    /// Finds where the block of a map entry can be read from.
     pub(super) fn locate(&self, first: Place, info: &BlockInfo) -> Result<Located, Fault> {
         let source = match info.home {
             None => self.pending.get(&info.id).cloned().map(Source::Memory),
@@ -129,7 +130,7 @@ impl Engines {
 }
 
 impl Shared {
-    /// The content of a located block, even if it has been trimmed or copied since.
+    /// Loads a located block. This works even if it has been trimmed or copied since the lookup.
     pub(super) fn load(&self, located: &Located) -> Result<Content, Fault> {
         if let Some(block) = self.cache.get(located.id) {
             return Ok(Content::Stored(block));
@@ -243,24 +244,24 @@ fn tail_from(history: &History, from: Place) -> Option<WalkedBlock> {
     Some(WalkedBlock { first, last, content: WalkedContent::Records(records) })
 }
 
-/// Whose records are gathered, by their keys.
+/// A filter that selects records by key.
 pub type Wanted<'a> = &'a dyn Fn(&[u8]) -> bool;
 
-/// What a walk has found.
+/// The result of a scan.
 #[derive(Debug)]
 pub struct Walked {
     pub records: Vec<Record>,
-    /// Every record wanted up to this revision is among them; `None`: every one there is.
+    /// `records` has every matching record up to this revision. `None` if the scan reached the end of history.
     pub upto: Option<Revision>,
 }
 
-/// Records gathered up to the bounds, the last revision whole.
+/// A scan in progress. It collects records up to its limits, but never splits a revision.
 struct Walk<'a> {
     wanted: Wanted<'a>,
     records: Vec<Record>,
     bytes: usize,
     max_records: usize,
-    /// Records that were not wanted, and their bytes.
+    /// The number of records skipped by the filter, and their bytes.
     passed: usize,
     passed_bytes: usize,
     /// The revision of the last record looked at.
@@ -272,7 +273,7 @@ struct Walk<'a> {
 enum Passed {
     Wanted,
     Foreign,
-    /// Nothing more is looked at.
+    /// A limit is reached and the scan stops.
     Full,
 }
 
@@ -292,7 +293,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts one more record; who is told that it is wanted keeps it.
+    /// Counts a record against the limits and classifies it. The caller must keep it if the result is `Wanted`.
     fn passes(&mut self, record: &Record) -> Passed {
         if self.is_enough() && self.last.is_some_and(|last| last != record.main) {
             self.full = true;
@@ -320,13 +321,13 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// The first block that may hold a record at `place` or after it.
+/// Returns the first block that may hold a record at or after `place`.
 fn block_from(history: &History, place: Place) -> Option<(Place, &BlockInfo)> {
     let holds = history.blocks.range(..=place).next_back().filter(|(_, info)| info.last >= place);
     holds.or_else(|| history.blocks.range(place..).next()).map(|(first, info)| (*first, info))
 }
 
-/// The place behind one.
+/// Returns the position right after `place`.
 #[must_use]
 pub fn after(place: Place) -> Place {
     match place.1.checked_add(1) {
@@ -344,44 +345,44 @@ fn find_in(records: &[Arc<Record>], place: Place) -> Option<Arc<Record>> {
 }
 
 impl BlockStore {
-    /// The record at that place; `None` if there never was one or a trim removed it.
+    /// Returns the record at this position, or `None` if there never was one or a trim removed it.
     ///
     /// # Errors
-    /// A fault of the engine or of its content, or if the store has failed or is closed.
+    /// A fault if the engine fails or its content is corrupt, or if the store has failed or is closed.
     pub fn get(&self, main: Revision, sub: u32) -> Result<Option<Arc<Record>>, Fault> {
         self.shared.get(self.number, (main, sub)).inspect_err(|fault| self.shared.fail(fault))
     }
 
-    /// The first revision from `from` on that is stored, and the time of its writing, 0 if that was not kept.
+    /// Returns the first stored revision at or after `from`, and its write time, which is 0 if it was not recorded.
     ///
     /// # Errors
-    /// As `get`.
+    /// Same as `get`.
     pub fn written_at(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
         self.shared.written_at(self.number, from).inspect_err(|fault| self.shared.fail(fault))
     }
 
-    /// The first block that reaches `from` or beyond; `None`: there is none. Go on with `after` its last.
+    /// Returns the first block that ends at or after `from`, if any. To continue, pass `after(block.last)`.
     ///
     /// # Errors
-    /// As `get`.
+    /// Same as `get`.
     pub fn block_at(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
         self.shared.block_at(self.number, from).inspect_err(|fault| self.shared.fail(fault))
     }
 
-    /// The records from revision `from` on, in order: about `max_records` of them or 4 MiB, at
-    /// least one revision, and the last revision whole. Empty: there are none from there on.
+    /// Returns the records from revision `from` on, in order, up to about `max_records` or 4 MiB. It returns at least
+    /// one revision and never splits one. An empty result means that there are no more records.
     ///
     /// # Errors
-    /// As `get`.
+    /// Same as `get`.
     pub fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
         self.walk_wanted(from, max_records, &|_| true).map(|walked| walked.records)
     }
 
-    /// The records of wanted keys only, which may be none of a stretch: go on after `upto`. Bounded by what was
-    /// passed, too.
+    /// Like `walk`, but returns only records whose keys match `wanted`. Skipped records are limited too, so the result
+    /// can be empty before the end of history. Continue after `upto`.
     ///
     /// # Errors
-    /// As `get`.
+    /// Same as `get`.
     pub fn walk_wanted(&self, from: Revision, max_records: usize, wanted: Wanted<'_>) -> Result<Walked, Fault> {
         self.shared.walk(self.number, from, max_records, wanted).inspect_err(|fault| self.shared.fail(fault))
     }

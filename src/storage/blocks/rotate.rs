@@ -1,4 +1,4 @@
-//! Begins new engines and empties sparse ones, when `generations` says that it is time.
+//! Starts new engines and empties sparse ones, according to the policy in `generations`.
 
 use super::generations::{BlockPlace, Generation, Rotation};
 use super::state::{Engines, State};
@@ -8,11 +8,11 @@ use crate::storage::engine::{Engine, EngineBatch};
 use crate::storage::record::Block;
 use std::sync::Arc;
 
-/// One chunk of copying; writes wait for it.
+/// The size of one chunk of copying. Writes wait while a chunk is copied.
 const COPY_BLOCKS: usize = 16;
 const COPY_BYTES: u64 = 256 << 10;
 
-/// A block to copy, as the map had it.
+/// A block to copy, as found in the map.
 struct ToCopy {
     place: BlockPlace,
     id: u64,
@@ -26,12 +26,12 @@ struct Copy {
 }
 
 impl Engines {
-    /// Whether there is something to copy.
+    /// Returns whether blocks should be copied out of some engine.
     pub(super) fn is_outgrown(&self, rotation: Option<&Rotation>) -> bool {
         rotation.is_some_and(|rotation| self.generations.to_empty(rotation, self.content_bytes()).is_some())
     }
 
-    /// A block has gone from an engine, and the engine too if it was the last.
+    /// Removes a block from an engine's accounting, and retires older engines that are now empty.
     pub(super) fn leave(&mut self, number: u64, place: BlockPlace, bytes: u64) {
         self.generations.remove(number, place, bytes);
         self.retired.extend(self.generations.take_empty());
@@ -55,7 +55,7 @@ impl State {
 
     fn copied(&mut self, copy: &Copy) {
         for block in &copy.blocks {
-            // One that was trimmed meanwhile is in neither any more.
+            // A block that was trimmed in the meantime no longer counts in either engine.
             if let Some(bytes) = self.settled(block.place, block.id, copy.to.0) {
                 self.engines.generations.add(copy.to.0, block.place, bytes);
                 self.engines.leave(copy.from.0, block.place, bytes);
@@ -65,7 +65,7 @@ impl State {
 }
 
 impl Shared {
-    /// Measures the newest engine's file, and begins the next engine if it is full.
+    /// Measures the newest engine's file, and starts a new engine if it is full.
     pub(super) fn rotate(&self) -> Result<(), Fault> {
         let Some(rotation) = &self.options.rotation else { return Ok(()) };
         let (number, engine) = {
@@ -98,7 +98,7 @@ impl Shared {
         engine.let_go()
     }
 
-    /// Copies one chunk, if anything is to be copied.
+    /// Copies one chunk, if there is anything to copy.
     pub(super) fn copy_step(&self) -> Result<(), Fault> {
         let Some(rotation) = &self.options.rotation else { return Ok(()) };
         let Some(copy) = self.state.lock().next_to_copy(rotation) else { return Ok(()) };

@@ -1,5 +1,5 @@
-//! What the block stores know in memory: of each history the map of blocks, the tail, and the accounts of what is still
-//! needed; of all together the engines, and what waits for them. Plain data under one lock; no engine call is made here.
+//! The in-memory state of the block stores. Each history has a block map, a tail and counts of its live records. All
+//! histories share the engines and the write queue. This is plain data under one lock, and makes no engine calls.
 
 use super::BlockStats;
 use super::generations::{BlockPlace, Generations};
@@ -12,25 +12,26 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone)]
 pub(super) struct BlockInfo {
-    /// Never used twice: the block's key in the engine, which tells it from another that later begins at the same place.
+    /// The block's key in the engine. Ids are never reused, which distinguishes this block from a later one that starts
+    /// at the same position.
     pub(super) id: u64,
     pub(super) last: Place,
     pub(super) records: u32,
     pub(super) live_records: u32,
     pub(super) bytes: u64,
-    /// Exact when the block was written or last examined.
+    /// The live bytes when the block was written or last examined.
     pub(super) live_bytes: u64,
-    /// Records that died since, of sizes unknown but for this bound.
+    /// The number of records that have died since then. Their sizes are unknown, but at most `largest`.
     pub(super) dead_since: u32,
     pub(super) largest: u64,
-    /// Sum of the marks of the records that live: 0 when each of them, and nothing else, was told dead.
+    /// The sum of the `mark` hashes of the live records. It is 0 once exactly those records have been reported dead.
     marks: u64,
-    /// The number of the engine that has it; `None` while it is pending.
+    /// The number of the engine that holds the block. `None` while the block is pending.
     pub(super) home: Option<u64>,
 }
 
 impl BlockInfo {
-    /// The least that may still be needed of it.
+    /// Returns a lower bound on the block's live bytes.
     pub(super) fn live_bytes_min(&self) -> u64 {
         self.live_bytes.saturating_sub(u64::from(self.dead_since) * self.largest)
     }
@@ -44,7 +45,7 @@ impl BlockInfo {
     }
 }
 
-/// A number that stands for a place in sums (the finaliser of splitmix64).
+/// Hashes a position with the splitmix64 finaliser, so that sets of positions can be compared by their sums.
 pub(super) fn mark(place: Place) -> u64 {
     let mut mixed = place.0.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(u64::from(place.1));
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -52,12 +53,12 @@ pub(super) fn mark(place: Place) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// The sum of the marks of some records.
+/// Returns the sum of the `mark` hashes of `records`.
 pub(super) fn marks<'a>(records: impl IntoIterator<Item = &'a Record>) -> u64 {
     records.into_iter().fold(0, |sum, record| sum.wrapping_add(mark(record.place())))
 }
 
-/// What the accounts know of a block's records.
+/// Totals over the records of one block.
 #[derive(Debug, Clone, Copy, Default)]
 struct Size {
     records: u32,
@@ -76,24 +77,24 @@ impl Size {
     }
 }
 
-/// A block that is encoded already, with what its records add up to.
+/// An already encoded block, with the totals of its records.
 #[derive(Debug)]
 pub struct EncodedBlock {
     bytes: Bytes,
     span: Option<(Place, Place)>,
     size: Size,
-    /// Where the engine that was adopted has it.
+    /// The block's id in the adopted engine, if it is stored there.
     stored: Option<u64>,
 }
 
 impl EncodedBlock {
-    /// To be shown all its records, in order, by `note`.
+    /// Wraps an encoded block. Pass each of its records to `note` afterwards, in order.
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
         Self { bytes, span: None, size: Size::default(), stored: None }
     }
 
-    /// The adopted engine has it under that number.
+    /// Marks the block as stored in the adopted engine under the id `number`.
     #[must_use]
     pub fn stored(self, number: u64) -> Self {
         Self { stored: Some(number), ..self }
@@ -105,14 +106,14 @@ impl EncodedBlock {
         self.size.add(record);
     }
 
-    /// The places of its first and last records; `None` if there are none.
+    /// Returns the positions of the first and last records, or `None` if there are none.
     #[must_use]
     pub fn span(&self) -> Option<(Place, Place)> {
         self.span
     }
 }
 
-/// A block on its way to the engine.
+/// A sealed block that is waiting to be written to the engine.
 #[derive(Debug)]
 pub(super) struct Sealed {
     pub(super) id: u64,
@@ -122,7 +123,7 @@ pub(super) struct Sealed {
 }
 
 impl Sealed {
-    /// Its records, unless it is encoded.
+    /// Returns the block's records, or an empty slice if it is already encoded.
     pub(super) fn records(&self) -> &[Arc<Record>] {
         match &self.content {
             SealedContent::Records(records) => records,
@@ -141,53 +142,53 @@ pub(super) enum SealedContent {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) engines: Engines,
-    /// By their numbers.
+    /// The histories, by number.
     histories: BTreeMap<u64, History>,
-    /// Whose stores are gone: their blocks leave the engines in steps.
+    /// Histories whose stores were dropped. Their blocks are removed from the engines in steps.
     ended: Vec<(u64, History)>,
-    /// The number of the history begun last.
+    /// The number of the most recently created history.
     begun: u64,
 }
 
-/// What all histories share: the engines, and what is on its way to them.
+/// The state that all histories share: the engines, and the blocks waiting to be written to them.
 #[derive(Debug)]
 pub(super) struct Engines {
     pub(super) generations: Generations,
     /// Emptied engines that readers may still use; the writer drops them.
     pub(super) retired: Vec<Arc<dyn Engine>>,
-    /// The number of the engine begun last.
+    /// The number of the most recently created engine.
     begun: u64,
-    /// The number of the one that was adopted with its blocks.
+    /// The number of the adopted read-only engine, if any.
     adopted: Option<u64>,
     pub(super) pending: BTreeMap<u64, Arc<Sealed>>,
     pub(super) pending_bytes: usize,
-    /// Callers that wait for an empty queue.
+    /// The number of callers waiting for the queue to drain.
     pub(super) settling: usize,
-    /// On their way to the engine, in order.
+    /// The blocks waiting to be written, in order.
     pub(super) queue: VecDeque<Arc<Sealed>>,
-    /// The writer has taken some and not finished.
+    /// Whether the writer has taken blocks from the queue and is still writing them.
     pub(super) writing: bool,
-    /// Of all blocks in the maps.
+    /// The total bytes of the blocks in all maps.
     content_bytes: u64,
     next_id: u64,
     pub(super) failed: Option<Fault>,
     pub(super) closed: bool,
 }
 
-/// One store's records: its map of blocks, its tail, and the accounts of what is still needed.
+/// One store's records: its block map, its tail, and the counts of what is still live.
 #[derive(Debug)]
 pub(super) struct History {
     pub(super) blocks: BTreeMap<Place, BlockInfo>,
     pub(super) tail: Vec<Arc<Record>>,
     tail_bytes: usize,
-    /// Records of the tail told dead: how many, and the sum of their marks.
+    /// The number of tail records reported dead, and the sum of their marks.
     tail_dead: (u32, u64),
     last: Option<Place>,
     pub(super) pins: BTreeMap<Revision, usize>,
-    /// Blocks of which nothing is needed; of which less than half may be needed.
+    /// Blocks with no live records (`empty`), and blocks that may be less than half live (`sparse`).
     pub(super) empty: BTreeSet<Place>,
     pub(super) sparse: BTreeSet<Place>,
-    /// Trims have examined every block that begins below this place.
+    /// Trims have examined every block that starts before this position.
     pub(super) cursor: Place,
     totals: Totals,
 }
@@ -199,7 +200,7 @@ pub(super) struct Opened<'a> {
     pub(super) engines: &'a mut Engines,
 }
 
-/// Blocks of an ended history that leave the engines at one turn.
+/// How many blocks of a dropped history are removed from the engines in one step.
 const LEAVING_BLOCKS: usize = 256;
 
 #[derive(Debug, Default)]
@@ -226,20 +227,20 @@ impl Totals {
     }
 }
 
-/// By the share of records that live, for lack of the dead ones' sizes.
+/// Estimates a block's live bytes from the share of live records, because the sizes of the dead ones are unknown.
 fn live_estimate(info: &BlockInfo) -> u64 {
     let then = u64::from(info.live_records) + u64::from(info.dead_since);
     (info.live_bytes * u64::from(info.live_records)).checked_div(then).unwrap_or(0)
 }
 
 impl State {
-    /// With one history, of number 1.
+    /// Creates the state with one history, number 1.
     pub(super) fn new(engine: Arc<dyn Engine>) -> Self {
         let histories = BTreeMap::from([(1, History::new())]);
         Self { engines: Engines::new(engine), histories, ended: Vec::new(), begun: 1 }
     }
 
-    /// Begins an empty history; gives its number.
+    /// Creates an empty history and returns its number.
     pub(super) fn begin(&mut self) -> u64 {
         self.begun += 1;
         self.histories.insert(self.begun, History::new());
@@ -256,22 +257,22 @@ impl State {
         Ok(Opened { number, history, engines })
     }
 
-    /// As `open`, whatever has become of the engines; `None` once its store is gone.
+    /// Like `open`, but works even if the engines have failed or are closed. Returns `None` once the store is dropped.
     pub(super) fn history(&mut self, number: u64) -> Option<&mut History> {
         self.histories.get_mut(&number)
     }
 
-    /// Nobody reads from it any more.
+    /// Retires a history that has no readers left. `leave_some` removes its blocks later.
     pub(super) fn end(&mut self, number: u64) {
         self.ended.extend(self.histories.remove(&number).map(|history| (number, history)));
     }
 
-    /// Nothing is on its way to the engines, or out of them.
+    /// Returns whether no blocks are waiting to be written to the engines or removed from them.
     pub(super) fn is_settled(&self) -> bool {
         self.engines.queue.is_empty() && !self.engines.writing && self.ended.is_empty()
     }
 
-    /// Takes some blocks of ended histories out of the engines. False if there are none.
+    /// Removes some blocks of dropped histories from the engines. Returns false if there are no such histories.
     pub(super) fn leave_some(&mut self) -> bool {
         let Some((number, history)) = self.ended.last_mut() else { return false };
         let mut opened = Opened { number: *number, history, engines: &mut self.engines };
@@ -285,8 +286,8 @@ impl State {
         true
     }
 
-    /// A commit has put these blocks into the engine of that number; those that are no longer in
-    /// their map, by a trim meanwhile, do not count.
+    /// Records that a commit has written these blocks to engine `number`. Blocks that a trim has removed from their map
+    /// in the meantime are not counted.
     pub(super) fn written(&mut self, sealed: &[Arc<Sealed>], number: u64) {
         for block in sealed {
             self.engines.no_longer_pending(block.id);
@@ -296,7 +297,7 @@ impl State {
         }
     }
 
-    /// Notes which engine has a block, if it is still in its map; gives its bytes.
+    /// Records which engine holds a block and returns the block's size, or `None` if it is no longer in its map.
     pub(super) fn settled(&mut self, (history, first): BlockPlace, id: u64, engine: u64) -> Option<u64> {
         let ended = self.ended.iter_mut().find(|(number, _)| *number == history).map(|(_, history)| history);
         let history = self.histories.get_mut(&history).or(ended)?;
@@ -356,12 +357,12 @@ impl Engines {
         }
     }
 
-    /// Takes an engine that has blocks already, which are then appended with their numbers there.
+    /// Adds an engine that already holds blocks. They are appended afterwards with the ids that they have there.
     pub(super) fn adopt(&mut self, engine: Arc<dyn Engine>, file_bytes: u64) -> Result<(), Fault> {
         if self.next_id != 1 || self.adopted.is_some() {
             return Err(Fault::Invariant("only a new block store can adopt an engine".into()));
         }
-        // Blocks have their numbers from their places in its file; those to come get greater ones.
+        // Adopted blocks take their ids from their file offsets, so new blocks need greater ids.
         self.next_id = file_bytes.saturating_add(1);
         let number = self.next_engine();
         self.generations.adopt(number, engine);
@@ -375,13 +376,13 @@ impl Engines {
         }
     }
 
-    /// A number for an engine about to be begun.
+    /// Allocates the number of a new engine.
     pub(super) fn next_engine(&mut self) -> u64 {
         self.begun += 1;
         self.begun
     }
 
-    /// Of all histories.
+    /// Returns the total bytes of the blocks of all histories.
     pub(super) fn content_bytes(&self) -> u64 {
         self.content_bytes
     }
@@ -442,7 +443,8 @@ impl Opened<'_> {
         Ok(())
     }
 
-    /// Enters a block into the map and among the pending ones; the caller queues it for the engine.
+    /// Seals `records` into a block, and adds it to the map and the pending blocks. The caller queues it for the
+    /// engine.
     pub(super) fn seal(&mut self, records: Vec<Arc<Record>>) -> Option<Arc<Sealed>> {
         let (first, last) = (records.first()?.place(), records.last()?.place());
         let mut size = Size::default();
@@ -479,7 +481,7 @@ impl Opened<'_> {
         self.history.blocks.insert(first, info);
     }
 
-    /// Takes a block out of the map. What the engine has of it goes with the engine.
+    /// Removes a block from the map. Its space in the engine is freed when that engine is dropped.
     pub(super) fn forget(&mut self, first: Place) {
         if let Some(info) = self.history.blocks.remove(&first) {
             self.history.totals.subtract(&info);
@@ -531,7 +533,7 @@ impl History {
         });
     }
 
-    /// What an examination found still needed in a block.
+    /// Records which of a block's records an examination found to be live.
     pub(super) fn set_live(&mut self, first: Place, id: u64, live: &[Record], live_bytes: u64) {
         if self.blocks.get(&first).is_some_and(|info| info.id == id) {
             let largest = live.iter().map(Record::weight).max().unwrap_or(0);

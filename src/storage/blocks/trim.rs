@@ -1,8 +1,8 @@
-//! Trimming: records that nobody needs any more are removed, and sparse blocks are merged.
+//! Trimming removes dead records and merges sparse blocks.
 //!
-//! A step takes blocks of which nothing is needed out of the map unread; examines blocks that no
-//! trim has seen and those of which less than half may be needed; and writes what survives of the
-//! sparse ones, together with neighbours, as a new block of the usual size in their place.
+//! A step drops blocks with no live records from the map without reading them. It then examines blocks that no trim has
+//! seen yet, and blocks that may be less than half live. The survivors of a sparse block and its neighbours are written
+//! as one new block of the usual size, which replaces them.
 
 use super::read::{Located, after};
 use super::state::{History, Opened};
@@ -11,7 +11,7 @@ use crate::model::{Fault, Revision, limits};
 use crate::storage::record::{Place, Record};
 use std::sync::Arc;
 
-/// Empty blocks dropped, and neighbours merged, at one turn.
+/// Maximum empty blocks dropped, and neighbours merged, in one turn.
 const EMPTY_BLOCKS_MAX: usize = 64;
 const MERGED_BLOCKS_MAX: usize = 64;
 
@@ -20,16 +20,16 @@ pub struct TrimProgress {
     /// Records looked at, plus one for every block dropped unread.
     pub examined: usize,
     pub removed: usize,
-    /// The budget ended before the work did, or the engine has to catch up first.
+    /// Work remains, because the budget ran out or the engine has to catch up first.
     pub more: bool,
-    /// A pin holds back what else there is to do.
+    /// A pin blocks the remaining work.
     pub pinned: bool,
 }
 
-/// Tells whether a record is still needed.
+/// A predicate that returns whether a record is still needed.
 type Keep<'a> = &'a dyn Fn(Revision, u32, &Record) -> bool;
 
-/// What may be trimmed: blocks that begin at `from` or later and end at revision `upto` or before.
+/// The blocks that may be trimmed: those that start at or after `from` and end at or before revision `upto`.
 #[derive(Debug, Clone, Copy)]
 struct Scope {
     from: Place,
@@ -49,7 +49,7 @@ enum Turn {
     Examine(Place),
 }
 
-/// A block that was read, and what of it is still needed.
+/// A block that was read, with its live records.
 struct Examined {
     first: Place,
     last: Place,
@@ -73,7 +73,7 @@ impl History {
         self.blocks.get(&first).is_some_and(|info| scope.covers(first, info.last))
     }
 
-    /// Whether there would be more to do up to that revision if nothing were pinned.
+    /// Returns whether there would be more to trim up to revision `upto` if nothing were pinned.
     fn is_held_back(&self, upto: Revision) -> bool {
         let Some(pinned) = self.pinned_up_to() else { return false };
         let pinned = ..=(pinned.min(upto), u32::MAX);
@@ -129,7 +129,7 @@ impl Opened<'_> {
         }
     }
 
-    /// The neighbour of a run of blocks, if it may be trimmed and could fit beside `bytes`.
+    /// Returns the neighbour of a run of blocks, if it may be trimmed and its live records could fit in with `bytes`.
     fn neighbour(&self, scope: Scope, of: Beside, bytes: usize) -> Result<Option<Located>, Fault> {
         let neighbour = match of {
             Beside::Before(first) => self.history.blocks.range(..first).next_back(),
@@ -140,8 +140,8 @@ impl Opened<'_> {
         fits.map(|(first, info)| self.engines.locate(*first, info)).transpose()
     }
 
-    /// Puts what survives of a run of neighbouring blocks in their place, unless one of them has
-    /// changed or been pinned since.
+    /// Replaces a run of adjacent blocks with their surviving records. Returns false if one of the blocks has changed
+    /// or been pinned since it was examined.
     fn replace(&mut self, upto: Revision, run: &[Examined], survivors: Vec<Arc<Record>>) -> bool {
         let Some(scope) = self.history.scope(upto) else { return false };
         let unchanged = |block: &Examined| {
@@ -162,7 +162,7 @@ impl Opened<'_> {
     }
 }
 
-/// How much a neighbour may add to `bytes`: copying one that is more than half full gains nothing.
+/// Returns how many bytes a neighbour may add to `bytes`. Copying a block that is more than half full gains nothing.
 fn room_beside(bytes: usize) -> usize {
     limits::BLOCK_BYTES_TARGET.saturating_sub(bytes).min(limits::BLOCK_BYTES_TARGET / 2)
 }
@@ -245,7 +245,8 @@ impl Shared {
         Ok(())
     }
 
-    /// The sparse block with those neighbours, left and right, whose survivors fit beside its own.
+    /// Returns the sparse block together with the left and right neighbours whose survivors fit into one block with its
+    /// own.
     fn gather(
         &self,
         number: u64,
@@ -261,7 +262,7 @@ impl Shared {
         let (mut bytes, mut before, mut last) = (block.live_bytes, Beside::Before(block.first), block.last);
         let mut run = vec![block];
         let mut looking_left = true;
-        // One look to the left even beyond the budget: small steps would leave small blocks.
+        // Check the left neighbour once even when over budget. Otherwise small steps would leave small blocks.
         while run.len() < MERGED_BLOCKS_MAX && (progress.examined < budget || run.len() == 1 && looking_left) {
             let side = if looking_left { before } else { Beside::After(last) };
             let located = {
@@ -300,13 +301,13 @@ impl Shared {
 }
 
 impl BlockStore {
-    /// One step of removing what `keep` does not want, of blocks wholly at or below revision `upto`
-    /// and above every pin, after looking at about `budget` records. Readers on other threads get a
-    /// removed record or nothing. `keep` is called without a lock held; the newest records, still
-    /// in the tail, are left for later steps.
+    /// Runs one trim step, which examines about `budget` records and removes those that `keep` rejects. It only touches
+    /// blocks that lie wholly at or below revision `upto` and above every pin. Records still in the tail are left for
+    /// later steps. A concurrent reader gets either the removed record or nothing. `keep` is called without a lock
+    /// held.
     ///
     /// # Errors
-    /// A fault of the engine or of its content, or if the store has failed or is closed.
+    /// A fault if the engine fails or its content is corrupt, or if the store has failed or is closed.
     pub fn trim(
         &self,
         upto: Revision,

@@ -1,6 +1,7 @@
-//! The write-behind thread: the only one that writes to an engine. It takes queued blocks in order,
-//! encodes them and commits several at once; between commits it copies between engines, and has those that
-//! were read let go of what they keep: that takes milliseconds, and a reader may hold the machine's lock.
+//! The write-behind thread, the only thread that writes to an engine. It takes queued blocks in order, encodes them and
+//! commits several at once. Between commits it copies blocks between engines, and makes heavily read engines release
+//! their cached pages. Readers leave that to this thread because it takes milliseconds, and they may hold the state
+//! machine's lock.
 
 use super::state::{Engines, Sealed, SealedContent};
 use super::{Shared, engine_key};
@@ -12,23 +13,23 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One commit takes at least one block and stops at this size: readers wait for the engine meanwhile.
+/// A commit takes at least one block and stops at this size, because readers wait for the engine during it.
 const COMMIT_BYTES: usize = 256 << 10;
-/// How long a queue that is not worth a commit waits for more: a commit of one block costs the
-/// engine's threads about as much as one of many.
+/// How long the writer waits for more blocks when the queue is small. Committing one block costs the engine's threads
+/// about as much as committing many.
 const LINGER: Duration = Duration::from_millis(50);
 const LINGERS_MAX: u32 = 4;
-/// How often an emptied engine is looked at that a reader still holds.
+/// How often the writer checks whether readers have released an emptied engine.
 const RETIRED_POLL: Duration = Duration::from_millis(200);
 
-/// Blocks on their way, and the engine they go to.
+/// Blocks being written, and the engine that they go to.
 struct Writing {
     blocks: Vec<Arc<Sealed>>,
     number: u64,
     engine: Arc<dyn Engine>,
 }
 
-/// True of a queue that need not wait for more.
+/// Returns whether enough is queued to commit without waiting for more.
 pub(super) fn is_worth_a_commit(pending_bytes: usize) -> bool {
     pending_bytes >= COMMIT_BYTES
 }
@@ -36,9 +37,9 @@ pub(super) fn is_worth_a_commit(pending_bytes: usize) -> bool {
 enum Task {
     Write(Writing),
     Copy,
-    /// But for what follows every task.
+    /// Only do the housekeeping that follows every task.
     Nothing,
-    /// Let go of these.
+    /// Drop these engines.
     Drop(Vec<Arc<dyn Engine>>),
 }
 
@@ -49,7 +50,7 @@ impl Engines {
         while bytes < COMMIT_BYTES
             && let Some(sealed) = self.queue.pop_front()
         {
-            // One that was trimmed before its turn came need not be written at all.
+            // A block that was trimmed while it was queued need not be written.
             if self.pending.contains_key(&sealed.id) {
                 bytes += sealed.weight;
                 blocks.push(sealed);
@@ -64,13 +65,13 @@ impl Engines {
     }
 
     fn take_unused_engines(&mut self) -> Vec<Arc<dyn Engine>> {
-        // No reader can get hold of a retired engine any more, so a count of one stays one.
+        // No reader can obtain a retired engine, so a reference count of one stays one.
         self.retired.extract_if(.., |engine| Arc::strong_count(engine) == 1).collect()
     }
 }
 
 impl Shared {
-    /// The thread's body. Panics and faults end the store.
+    /// The thread's main function. A panic or fault marks the store as failed.
     pub(super) fn write_behind(&self) {
         let outcome = catch_unwind(AssertUnwindSafe(|| self.write_until_closed())).unwrap_or_else(|panic| {
             Err(Fault::Invariant(format!("the write-behind thread panicked: {}", panic_text(&*panic))))
@@ -86,7 +87,7 @@ impl Shared {
                 Task::Write(writing) => {
                     self.write(writing)?;
                     self.rotate()?;
-                    // Copying must end under any load.
+                    // Copy after every write, so that copying finishes under any load.
                     self.copy_step()?;
                 }
                 Task::Copy => {
@@ -110,7 +111,7 @@ impl Shared {
             if state.engines.usable().is_err() {
                 return None;
             }
-            // What nobody has any more goes in steps, between which others get the lock.
+            // Blocks of dropped histories are removed in steps, so that others can take the lock in between.
             if state.leave_some() {
                 return Some(Task::Nothing);
             }
@@ -161,7 +162,7 @@ impl Shared {
         Ok(())
     }
 
-    /// One at a turn, so that writing goes on while much is read.
+    /// Makes one heavily read engine release its cached pages. One per turn keeps writes going under a heavy read load.
     fn empty_crowded(&self) -> Result<(), Fault> {
         let crowded = self.state.lock().engines.generations.crowded();
         crowded.map_or(Ok(()), |engine| engine.let_go())

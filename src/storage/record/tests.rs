@@ -28,7 +28,7 @@ prop_compose! {
         content_type in prop::option::of("[a-zä/]{0,200}"),
         key in bytes(300),
         value in bytes(3000),
-        // Times of one block may lie anywhere, and some records have none.
+        // The times in one block can be arbitrarily far apart, and some records have none.
         stamp in prop_oneof![Just((0, None)), (1_u64.., prop::option::of("[a-zä]{0,9}"))],
     ) -> Record {
         let content_type = content_type.map(Arc::from);
@@ -45,7 +45,7 @@ fn sorted() -> impl Strategy<Value = Vec<Arc<Record>>> {
     })
 }
 
-/// Everything a reader does with bytes it believes to be a block.
+/// Runs every read operation on bytes that claim to be a block.
 fn read_all(bytes: Bytes) -> Result<usize, Fault> {
     let block = Block::open(bytes)?;
     let mut seen = 0;
@@ -55,7 +55,7 @@ fn read_all(bytes: Bytes) -> Result<usize, Fault> {
     Ok(seen)
 }
 
-/// A block with a right checksum, header and length around any body.
+/// Wraps an arbitrary body in a valid header, length and checksum.
 fn framed(format: u8, count: u32, first: Place, body: &[u8]) -> Bytes {
     let mut out = vec![format];
     out.extend_from_slice(&count.to_le_bytes());
@@ -110,7 +110,7 @@ proptest! {
     fn weights_are_near_the_encoded_size(records in sorted()) {
         let weight: usize = records.iter().map(|record| record.weight()).sum();
         let size = encode_block(&records).unwrap().len() - HEADER_BYTES - TRAILER_BYTES;
-        // Numbers are at their usual sizes in it, and here they may be of any.
+        // `weight` assumes numbers of typical size, but here they can have any size.
         let odd = 72 * records.len();
         prop_assert!(weight + odd >= size && size + odd >= weight, "{} {}", weight, size);
     }
@@ -144,7 +144,7 @@ proptest! {
     }
 }
 
-/// Blocks of these bytes lie on disks: what a format looks like never changes, another one has another version.
+/// Blocks with these bytes exist on disks, so a format must never change. A new format gets a new version.
 #[test]
 fn each_format_is_what_it_was() {
     let old = record(5, 0, b"one");

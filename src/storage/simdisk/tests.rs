@@ -1,4 +1,4 @@
-//! The simulated disk itself: what it loses, what it keeps, what it refuses.
+//! Tests of the simulated disk itself: what it loses, keeps and refuses.
 
 use super::*;
 

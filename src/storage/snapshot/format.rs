@@ -1,16 +1,17 @@
-//! The bytes of a snapshot file, and of nothing else.
+//! The byte layout of a snapshot file. Integers are little-endian, and sizes are in bytes.
 //!
-//! Header: magic (8), format version (4), length of the meta (4), meta, crc32c of all before (4).
-//! Block: length (4, never 0), crc32c over the block's number (8) and its bytes (4), bytes.
-//! Trailer: 0 (4), number of blocks (8), sum of their lengths (8), zeros up to a multiple of 512, SHA-256 of all
-//! before (32). etcd's client knows by that length that a backup ends with a digest.
-//! Integers are little-endian. Nothing follows the trailer.
+//! - Header: magic (8), format version (4), metadata length (4), metadata, crc32c of all preceding bytes (4).
+//! - Block: length (4, never 0), crc32c (4) over the block's number (8) and its bytes, the bytes.
+//! - Trailer: 0 (4), number of blocks (8), sum of their lengths (8), zeros up to a multiple of 512, SHA-256 of all
+//!   preceding bytes (32).
+//!
+//! Nothing follows the trailer. etcd's client uses the padded length to recognise that a backup ends with a digest.
 
 use super::SnapshotMeta;
 use crate::model::{Fault, codec, limits};
 
 const MAGIC: [u8; 8] = *b"TENURESN";
-/// 1 had no zeros in its trailer, and was in no release.
+/// Version 1 had no padding in its trailer, and was never released.
 const FORMAT: u32 = 2;
 pub(super) const HEADER_FIXED_BYTES: usize = 16;
 pub(super) const CRC_BYTES: usize = 4;
@@ -33,7 +34,7 @@ pub(super) fn header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
     Ok(out)
 }
 
-/// The meta's length, from the fixed part of a header.
+/// Validates the fixed part of a header and returns the length of the metadata.
 pub(super) fn meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault> {
     let corrupt = |detail: &str| Fault::corrupt(what, detail);
     let (magic, rest) = fixed.split_first_chunk::<8>().ok_or_else(|| corrupt("it is too short"))?;
@@ -67,7 +68,7 @@ pub(super) fn frame(number: u64, bytes: &[u8]) -> Result<[u8; FRAME_BYTES], Faul
     Ok(out)
 }
 
-/// The trailer but for its digest.
+/// Encodes the start of the trailer: the end marker and the counts.
 pub(super) fn counts(blocks: u64, payload_bytes: u64) -> Vec<u8> {
     let mut out = 0u32.to_le_bytes().to_vec();
     out.extend_from_slice(&blocks.to_le_bytes());
@@ -75,7 +76,7 @@ pub(super) fn counts(blocks: u64, payload_bytes: u64) -> Vec<u8> {
     out
 }
 
-/// Zeros between the counts, which end at `position`, and the digest.
+/// Returns the number of zero bytes between the counts, which end at `position`, and the digest.
 pub(super) fn padding(position: u64) -> usize {
     usize::try_from(position.next_multiple_of(ALIGNMENT) - position).unwrap_or_default()
 }

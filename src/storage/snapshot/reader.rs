@@ -1,4 +1,4 @@
-//! Reading a snapshot file as a stream: nothing is held but one buffer and the block handed out.
+//! Reads a snapshot file as a stream. Only one buffer and the current block are held in memory.
 
 use super::format::{
     COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, HEADER_FIXED_BYTES, block_crc, counts, meta_length, padding,
@@ -35,7 +35,7 @@ pub(super) fn verify(file: &Arc<dyn DiskFile>, what: String, give_way: fn()) -> 
     reader.into_summary()
 }
 
-/// Streams the blocks of a file that lies anywhere; its digest is checked at the end of the stream.
+/// Streams the blocks of a snapshot file at any path. Its digest is checked at the end of the stream.
 ///
 /// # Errors
 /// `Fault::Corrupt` if its header is damaged, `Fault::Io` if it cannot be read.
@@ -45,7 +45,7 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<SnapshotReader, Fault> 
     SnapshotReader::new(&file, what, || {})
 }
 
-/// A file read from its beginning to its end, hashed as it passes.
+/// A sequential reader that hashes the file as it goes.
 #[derive(Debug)]
 struct Source {
     file: Arc<dyn DiskFile>,
@@ -62,20 +62,20 @@ impl Source {
         Fault::corrupt(self.what.as_str(), detail)
     }
 
-    /// Bytes not yet handed out.
+    /// Returns the number of bytes not yet consumed.
     fn left(&self) -> u64 {
         let buffered = u64::try_from(self.buffer.len() - self.used).unwrap_or(0);
         self.length.saturating_sub(self.offset) + buffered
     }
 
-    /// Bytes taken so far.
+    /// Returns the number of bytes consumed so far.
     fn position(&self) -> u64 {
         self.length.saturating_sub(self.left())
     }
 
-    /// The next `length` bytes, which the digest has not seen yet.
+    /// Reads the next `length` bytes without adding them to the digest.
     fn take_unhashed(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
-        // Before anything is allocated by what the file itself promises.
+        // `length` comes from the file, so check it before allocating.
         if u64::try_from(length).is_ok_and(|length| length > self.left()) {
             return Err(self.corrupt("it ends early"));
         }
@@ -114,8 +114,8 @@ impl Source {
     }
 }
 
-/// The blocks of one file in order. Every block is checked before it is handed out, the counts and
-/// the digest after the last: only a stream that ended without an error was whole.
+/// An iterator over the blocks of one file. Each block is checked before it is returned. The counts and the digest are
+/// checked after the last block, so the file is only known to be intact if the stream ends without an error.
 #[derive(Debug)]
 pub struct SnapshotReader {
     source: Source,
@@ -152,7 +152,7 @@ impl SnapshotReader {
         &self.meta
     }
 
-    /// The same file, for what is to be read again later.
+    /// Returns a handle for random access to the same file later.
     #[must_use]
     pub fn bytes(&self) -> SnapshotBytes {
         let Source { file, what, length, .. } = &self.source;
@@ -235,7 +235,7 @@ impl Iterator for SnapshotReader {
     }
 }
 
-/// A reader on its own thread, so that decoding and reading overlap. Ends with its handle.
+/// A reader on its own thread, so that decoding and reading overlap. The thread stops when this is dropped.
 #[derive(Debug)]
 pub struct ReadAhead {
     meta: SnapshotMeta,
@@ -250,7 +250,7 @@ impl ReadAhead {
         let thread = std::thread::Builder::new()
             .name("snapshot-read".into())
             .spawn(move || {
-                // A receiver that is gone wants no more.
+                // Stop when the receiver is dropped.
                 for block in reader {
                     if send.send(block).is_err() {
                         return;
@@ -279,7 +279,7 @@ impl Iterator for ReadAhead {
     fn next(&mut self) -> Option<Self::Item> {
         match self.blocks.as_ref()?.recv() {
             Ok(block) => Some(block),
-            // A stream cut off by a panic must not look like its end.
+            // A stream cut off by a panic must not look like a normal end.
             Err(_) => self.join().map(Err),
         }
     }
@@ -291,7 +291,8 @@ impl Drop for ReadAhead {
     }
 }
 
-/// A file's bytes anywhere, unchecked. The file stays as long as this lives, whatever becomes of its name.
+/// Unchecked random access to a snapshot file. The file stays readable while this handle lives, even if it is renamed
+/// or removed.
 #[derive(Debug)]
 pub struct SnapshotBytes {
     file: Arc<dyn DiskFile>,
@@ -306,28 +307,28 @@ impl SnapshotBytes {
         &self.what
     }
 
-    /// How many there are.
+    /// Returns the file's size.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Where the bytes of the first block lie.
+    /// Returns the offset of the first block's payload.
     #[must_use]
     pub fn first_block(&self) -> u64 {
         self.first_block
     }
 
-    /// From the end of a block's bytes to those of the next.
+    /// Returns the number of framing bytes between one block's payload and the next.
     #[must_use]
     pub fn between_blocks(&self) -> u64 {
         u64::try_from(FRAME_BYTES).unwrap_or(u64::MAX)
     }
 
-    /// Fills `out` with what lies from `place` on.
+    /// Fills `out` from file offset `place`.
     ///
     /// # Errors
-    /// `Fault::Io` if it cannot be read, `Fault::Corrupt` if the file ends before.
+    /// `Fault::Io` if the file cannot be read, `Fault::Corrupt` if it ends too early.
     pub fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
         let filled = read_fully(&*self.file, out, place);
         let filled = filled.map_err(|error| Fault::io(format!("read {}", self.what), &error))?;
@@ -335,13 +336,13 @@ impl SnapshotBytes {
     }
 }
 
-/// A file's bytes in pieces, unchecked: whoever receives them checks the digest.
+/// An iterator over a file's raw bytes in chunks. Nothing is checked here: the receiver verifies the digest.
 #[derive(Debug)]
 pub struct RawSnapshot {
     file: Arc<dyn DiskFile>,
     offset: u64,
     length: u64,
-    /// It has no name that lasts, and is removed after this.
+    /// Set if the file is temporary. It is then removed when this is dropped.
     _temporary: Option<Temporary>,
 }
 
@@ -355,13 +356,13 @@ impl RawSnapshot {
         Ok(Self { file, offset: 0, length, _temporary: None })
     }
 
-    /// Bytes of the whole file.
+    /// Returns the size of the whole file.
     #[must_use]
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// Goes on from that byte of the file, for a download that was cut off.
+    /// Continues from this file offset, to resume an interrupted download.
     pub fn seek(&mut self, offset: u64) {
         self.offset = offset.min(self.length);
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Makes all of a file's bytes durable before its name is.
+/// Makes a file's content durable. This must happen before it is renamed.
 fn flush_before_publishing(file: &dyn DiskFile) -> Result<(), Fault> {
     file.sync_data().map_err(|error| Fault::io("flush a snapshot", &error))
 }
@@ -21,7 +21,7 @@ pub(super) struct Temporary {
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn DiskFile>,
     offset: u64,
-    /// Written out up to here, at least.
+    /// The file is synced at least up to this offset.
     flushed: u64,
     buffer: Vec<u8>,
     published: AtomicBool,
@@ -53,7 +53,7 @@ impl Temporary {
         Ok(())
     }
 
-    /// Bytes written so far.
+    /// Returns the number of bytes written so far.
     pub(super) fn position(&self) -> u64 {
         self.offset + u64::try_from(self.buffer.len()).unwrap_or(u64::MAX)
     }
@@ -72,7 +72,7 @@ impl Temporary {
         if self.offset - self.flushed < PART_BYTES {
             return Ok(());
         }
-        // The log is on the same disk, and its syncs would wait for all of a large file.
+        // Sync in parts. The log is on the same disk, and its syncs would otherwise wait for the whole large file.
         self.flushed = self.offset;
         let synced = (self.inner.courtesy.take_turns)(&|| self.file.sync_data());
         synced.map_err(|error| Fault::io("write out a snapshot", &error))
@@ -99,7 +99,7 @@ impl Temporary {
 impl Drop for Temporary {
     fn drop(&mut self) {
         if !self.published.load(Ordering::SeqCst) {
-            // Best effort: what is left is removed at the next start. Gone already if the rename was done.
+            // Best effort: leftovers are removed at the next start. If the rename happened, the path is already gone.
             drop(self.inner.disk.remove(&self.path));
         }
     }

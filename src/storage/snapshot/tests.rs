@@ -56,7 +56,7 @@ fn newest(store: &SnapshotStore) -> (Option<u64>, usize) {
     (index, found.damaged.len())
 }
 
-/// Everything a reader does with a file of these bytes.
+/// Verifies and reads a file with these bytes, and checks that both agree.
 fn read_planted(bytes: &[u8]) -> Result<(SnapshotSummary, Vec<Bytes>), Fault> {
     let disk = SimDisk::new();
     disk.create_dir_all(Path::new(DIR)).unwrap();
@@ -103,7 +103,7 @@ fn a_snapshot_may_be_empty_or_larger_than_every_buffer() {
     write(&store, 2, &large).unwrap();
     let read: Vec<Bytes> = store.read(id(2)).unwrap().map(Result::unwrap).collect();
     assert_eq!(read, large);
-    // Whoever wants no more of a stream just drops it.
+    // A stream can be dropped before its end.
     let mut ahead = store.read(id(2)).unwrap().read_ahead(1).unwrap();
     assert_eq!(ahead.next().unwrap().unwrap(), large[0]);
     drop(ahead);
@@ -153,7 +153,7 @@ fn swapped_and_missing_blocks_are_detected_by_their_own_checksums() {
     assert!(read_planted(&missing).unwrap_err().to_string().contains("missing"));
 }
 
-/// By that length etcd's client knows a backup that ends with a digest.
+/// etcd's client uses this length to recognise that a backup ends with a digest.
 #[test]
 fn the_digest_follows_a_multiple_of_512_bytes() {
     let store = open(&SimDisk::new());
@@ -227,7 +227,7 @@ fn a_damaged_newest_one_gives_way_to_the_older_and_is_reported() {
     assert_eq!(found.damaged[0].path, path(20));
     assert!(found.damaged[0].fault.to_string().contains("digest"));
     assert!(store.second_newest().unwrap().snapshot.is_none(), "the log before the good one is still needed");
-    // The state rebuilt from the older one may be written at a position below the damaged one's.
+    // A state rebuilt from the older snapshot may be written at a position before the damaged one.
     write(&store, 15, &blocks(15)).unwrap();
     assert_eq!(indexes(&store), [15, 10]);
     assert_eq!(newest(&store), (Some(15), 0));
@@ -271,7 +271,7 @@ fn an_unfinished_snapshot_leaves_nothing() {
     drop((writer, two_at_once));
     assert_eq!(disk.list(Path::new(DIR)).unwrap(), Vec::<String>::new());
     let import = store.import().unwrap();
-    // A crash, not a drop.
+    // Simulate a crash, so that the import is not cleaned up by its drop.
     disk.restart_process();
     std::mem::forget(import);
     assert_eq!(disk.list(Path::new(DIR)).unwrap().len(), 1);
@@ -280,7 +280,7 @@ fn an_unfinished_snapshot_leaves_nothing() {
     assert_eq!(newest(&store), (None, 0));
 }
 
-/// Operations of the disk that writing the third snapshot takes.
+/// Returns a disk with two snapshots, its operation count after reopening, and the operations that a third one takes.
 fn third_snapshot() -> (SimDisk, u64, u64) {
     let disk = SimDisk::with_page_bytes(512);
     let store = open(&disk);
@@ -315,7 +315,7 @@ fn a_power_cut_after_any_step_leaves_a_good_snapshot() {
             let second = store.second_newest().unwrap().snapshot.unwrap().meta.last.index;
             assert_eq!(second, if index == 30 { 20 } else { 10 });
             outcomes.push(index);
-            // And work goes on.
+            // Further snapshots can still be written.
             write(&store, 40, &blocks(40)).unwrap();
             assert_eq!(indexes(&store)[..2], [40, index]);
         }
@@ -354,7 +354,7 @@ fn files_are_flushed_before_they_get_their_name_and_removed_after() {
     assert_eq!(trace, [Create, Write, SyncData, Rename, SyncDir, Rename, SyncDir, Remove, SyncDir]);
 }
 
-/// So large that it is written out, and freed, in parts.
+/// Returns blocks so large that the file is synced, and freed, in parts.
 fn large(index: u64) -> Vec<Vec<u8>> {
     (0..10).map(|block| vec![block ^ index.to_le_bytes()[0]; 1 << 20]).collect()
 }
@@ -435,7 +435,7 @@ fn a_snapshot_travels_to_another_member() {
     assert_eq!(verified.publish().unwrap(), written);
     assert_eq!(indexes(&to), [10, 5]);
     assert_eq!(there.contents(&path(10)), here.contents(&path(10)));
-    // The rest of a download that was cut off.
+    // Resume an interrupted download.
     let mut rest = from.raw(id(10)).unwrap();
     rest.seek(written.file_bytes - 3);
     assert_eq!(rest.next().unwrap().unwrap().len(), 3);
@@ -504,7 +504,7 @@ fn a_file_that_is_still_read_from_is_freed_when_that_is_over() {
     let (store, elsewhere) = (open(&disk), open(&SimDisk::new()));
     let names = || disk.list(Path::new(DIR)).unwrap();
     write(&elsewhere, 10, &large(10)).unwrap();
-    // Opened before it got its name.
+    // The file is opened before it gets its final name.
     let imported = import(&store, elsewhere.raw(id(10)).unwrap()).unwrap();
     let bytes = imported.read().unwrap().bytes();
     imported.publish().unwrap();

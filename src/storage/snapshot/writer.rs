@@ -1,4 +1,4 @@
-//! Writing a snapshot file: one's own, block by block, or the bytes of another member's.
+//! Writes snapshot files: this member's own, block by block, or the raw bytes of another member's.
 
 use super::format::{counts, frame, header, padding};
 use super::reader::{RawSnapshot, SnapshotReader, verify};
@@ -27,10 +27,10 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    /// Adds a block of 1 byte to 16 MiB.
+    /// Adds a block of 1 to `limits::SNAPSHOT_BLOCK_BYTES_MAX` bytes.
     ///
     /// # Errors
-    /// A fault of the disk, or of a block of another size. The snapshot is to be given up then.
+    /// A fault if the disk fails or the block's size is out of range. The snapshot must then be abandoned.
     pub fn write_block(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         let frame = frame(self.blocks, bytes)?;
         self.write(&frame)?;
@@ -40,10 +40,10 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Publishes the snapshot: it is durable and was read back when this returns.
+    /// Publishes the snapshot. On return it is durable and has been read back.
     ///
     /// # Errors
-    /// A fault of the disk, or if what was read back is not what was written.
+    /// A fault if the disk fails, or if the file reads back differently than it was written.
     pub fn finish(mut self) -> Result<SnapshotSummary, Fault> {
         let digest = self.end()?;
         self.file.flush()?;
@@ -54,10 +54,10 @@ impl SnapshotWriter {
         Ok(summary)
     }
 
-    /// Publishes nothing: the file is there until it has been read.
+    /// Finishes the snapshot without publishing it. The file exists until the returned reader is dropped.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn finish_apart(mut self) -> Result<RawSnapshot, Fault> {
         self.end()?;
         self.file.drain()?;
@@ -80,7 +80,7 @@ impl SnapshotWriter {
     }
 }
 
-/// A snapshot file arriving from elsewhere, in pieces of any size.
+/// A snapshot file that is being received, in chunks of any size.
 #[derive(Debug)]
 pub struct SnapshotImport {
     file: Temporary,
@@ -91,17 +91,19 @@ impl SnapshotImport {
         Ok(Self { file: Temporary::create(inner)? })
     }
 
+    /// Appends the next chunk.
+    ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write(bytes)
     }
 
-    /// Flushes the bytes and checks all of them.
+    /// Flushes the file and verifies all of it.
     ///
     /// # Errors
-    /// `Fault::Corrupt` if what arrived is no whole snapshot: the sender's fault, not this disk's.
-    /// `Fault::Io` of the disk.
+    /// `Fault::Corrupt` if the bytes are not an intact snapshot, which is the sender's fault and not this disk's.
+    /// `Fault::Io` if the disk fails.
     pub fn verify(mut self) -> Result<VerifiedImport, Fault> {
         self.file.flush()?;
         let summary = verify(&self.file.file, self.file.path.display().to_string(), self.file.inner.courtesy.give_way)?;
@@ -109,7 +111,7 @@ impl SnapshotImport {
     }
 }
 
-/// A whole snapshot from elsewhere, not yet published: its meta is to be judged first.
+/// A verified snapshot from elsewhere. It is not published yet, so that the caller can check its metadata first.
 #[derive(Debug)]
 pub struct VerifiedImport {
     file: Temporary,
@@ -122,26 +124,26 @@ impl VerifiedImport {
         &self.summary
     }
 
-    /// Streams its blocks.
+    /// Streams the snapshot's blocks.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn read(&self) -> Result<SnapshotReader, Fault> {
         SnapshotReader::new(&self.file.file, self.file.path.display().to_string(), self.file.inner.courtesy.give_way)
     }
 
-    /// Keeps it beside the snapshots, under its digest.
+    /// Keeps the file as a staged backup in the snapshot directory, named by its digest.
     ///
     /// # Errors
-    /// A fault of the disk.
+    /// A disk fault.
     pub fn stage(&self) -> Result<(), Fault> {
         self.file.stage(&self.summary.digest)
     }
 
-    /// Makes it this member's newest snapshot.
+    /// Publishes the file as this member's newest snapshot.
     ///
     /// # Errors
-    /// A fault of the disk, or if there is a newer one.
+    /// A fault if the disk fails or a newer snapshot exists.
     pub fn publish(&self) -> Result<SnapshotSummary, Fault> {
         self.file.publish(&self.summary.meta)
     }

@@ -1,25 +1,25 @@
-//! Why a log can't be opened, in words that say what to do.
+//! The errors of opening a log. Their messages tell the operator what to do.
 
 use super::segment::file_name;
 use crate::model::Fault;
 use std::fmt;
 use thiserror::Error;
 
-/// What proves that bad bytes had been durable.
+/// The evidence that corrupt bytes had been durable, and so are not a torn write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Damage {
-    /// A sound record at this offset was written later.
+    /// A valid record at this offset was written later.
     Record(u32),
-    /// The next segment was begun later.
+    /// The next segment was started later.
     NextSegment,
-    /// A segment has no name before its first record is durable.
+    /// The first record is corrupt, and a segment only gets its name once that record is durable.
     Checkpoint,
 }
 
-/// How it is known that a segment is missing.
+/// The evidence that a segment is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Missing {
-    /// There are segments on both sides.
+    /// There are segments before and after it.
     Between,
     /// Entries from this index on are in no segment.
     Entries { from: u64 },

@@ -1,13 +1,13 @@
-//! Which entries the log holds, where each stands on disk, and the newest of them in memory.
+//! The log's index: which entries it holds and where each is on disk, with a cache of the newest entries.
 //!
-//! Entries are contiguous; a later entry always stands behind an earlier one on disk. Twelve bytes
+//! Entries are contiguous, and a later entry always comes after an earlier one on disk. The index takes twelve bytes
 //! per entry, plus the cached tail within its byte budget. It must not know files or threads.
 
 use super::record::Checkpoint;
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// A place in the log, ordered as written.
+/// A position in the log files. Positions sort in write order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
     pub segment: u32,
@@ -20,18 +20,19 @@ pub(super) struct Slot {
     pub len: u32,
 }
 
-/// What a cached entry costs beyond its payload.
+/// The memory cost of a cached entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct LogIndex {
     purged: Option<(u64, Bytes)>,
-    /// The index the next entry must have; any before the first entry of a log never purged.
+    /// The index that the next entry must have. `None` allows any index, before the first entry of a log that was never
+    /// purged.
     next: Option<u64>,
-    /// During recovery: how many live entries, the oldest ones, stand in segments that are gone.
+    /// During recovery, the number of live entries whose segments are gone. They are the oldest entries.
     absent: u64,
     slots: VecDeque<Slot>,
-    /// The newest entries, never more than `slots`.
+    /// The payloads of the newest entries. Never longer than `slots`.
     cache: VecDeque<Bytes>,
     cache_bytes: usize,
 }
@@ -41,7 +42,7 @@ fn cost(bytes: &Bytes) -> usize {
 }
 
 impl LogIndex {
-    /// Starts from a checkpoint whose live entries have not been found anywhere.
+    /// Creates an index from a checkpoint. The checkpoint's live entries count as absent.
     pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> Self {
         Self {
             purged: checkpoint.purged.clone(),
@@ -67,7 +68,7 @@ impl LogIndex {
         Some(self.next? - self.slots.len() as u64)
     }
 
-    /// The first live index, or where the next entry goes; `None` if any index may come first.
+    /// Returns the first live index, or the next index if the log is empty. `None` if any index may come first.
     pub(super) fn first(&self) -> Option<u64> {
         Some(self.first_slot()? - self.absent)
     }
@@ -80,7 +81,7 @@ impl LogIndex {
         Some((self.first()?, self.next?))
     }
 
-    /// The caller has checked that `index` comes next.
+    /// Adds an entry. The caller must have checked that `index` comes next.
     pub(super) fn push(&mut self, index: u64, slot: Slot, bytes: Bytes) {
         debug_assert!(self.next.is_none_or(|next| next == index));
         self.next = Some(index + 1);
@@ -104,7 +105,7 @@ impl LogIndex {
         self.next = Some(from.min(next));
     }
 
-    /// Forgets entries up to and including `upto`, which is below `u64::MAX`.
+    /// Drops entries up to and including `upto`, which must be below `u64::MAX`.
     pub(super) fn purge(&mut self, upto: u64, position: Bytes) {
         if self.purged.as_ref().is_some_and(|(index, _)| *index >= upto) {
             return;
@@ -139,7 +140,7 @@ impl LogIndex {
         }
     }
 
-    /// Lets go of the oldest cached entries above the budget, if they stand before `written`.
+    /// Evicts the oldest cached entries until the cache fits `budget`. Only entries before `written` are evicted.
     pub(super) fn evict(&mut self, written: Position, budget: usize) {
         while self.cache_bytes > budget {
             let oldest = self.slots.len() - self.cache.len();
@@ -150,7 +151,7 @@ impl LogIndex {
         }
     }
 
-    /// The segment of the oldest entry.
+    /// Returns the segment of the oldest entry.
     pub(super) fn oldest_segment(&self) -> Option<u32> {
         self.slots.front().map(|slot| slot.at.segment)
     }

@@ -1,14 +1,17 @@
-//! The write-ahead log: Raft's entries, vote and committed position, durable before they are
-//! acknowledged.
+//! The write-ahead log. It makes Raft's entries, vote and committed position durable before they are acknowledged.
 //!
-//! Segments are preallocated files, each starting with a checkpoint, so that old ones can be deleted
-//! whole. One writer makes everything durable in the order of the calls, many records with one write
-//! and one fdatasync (`writer`); places on disk are given out when a record is queued (`state`).
+//! Segments are preallocated files. Each starts with a checkpoint, so that old ones can be deleted whole. A single
+//! writer makes everything durable in call order, with one write and one fdatasync for many records (`writer`). A
+//! record gets its position on disk when it is queued (`state`).
 //!
-//! Invariants: what a callback acknowledged survives any crash; after a crash the log is a prefix of
-//! the calls; entries have no holes; a torn end is cut, damage to what was durable is refused
-//! (`recover`); the first failed write or sync ends the process. It must not know what the bytes
-//! mean, nor any clock.
+//! Invariants:
+//! - Whatever a callback has acknowledged survives any crash.
+//! - After a crash, the log reflects a prefix of the calls.
+//! - Entries have no gaps.
+//! - A torn tail is truncated, but damage to data that had been durable is an error (`recover`).
+//! - The first failed write or sync ends the process.
+//!
+//! It must not know what the bytes mean, nor any clock.
 
 mod index;
 mod record;
@@ -44,36 +47,36 @@ pub struct WalEntry {
     pub bytes: Bytes,
 }
 
-/// Called once, on the writer's thread, when the call it was given to is durable or can't become so.
-/// It must be quick, must not block, and must not wait for the log.
+/// A completion callback. It is called once, on the writer's thread, when its operation is durable or has failed. It
+/// must be quick, must not block, and must not wait for the log.
 pub type Done = Box<dyn FnOnce(Result<(), Fault>) + Send>;
 
 /// Ends the process. Called once, before any callback gets its error.
 pub type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
 
-/// Sees each turn of the writer to the disk, for metrics and for a watchdog over a hung disk. One
-/// ends before the next begins; one that fails never ends.
+/// Observes each disk operation of the writer, for metrics and for a watchdog that detects a hung disk. Operations do
+/// not overlap. One that fails is never reported as finished.
 pub trait Observer: fmt::Debug + Send + Sync {
-    /// A write begins, or the care for segments.
+    /// Called when a write begins, or the creation or deletion of segments.
     fn started(&self) {}
-    /// The bytes are written, the sync begins.
+    /// Called when the bytes are written and the sync begins.
     fn syncing(&self) {}
-    /// `bytes` are durable; none if only segments were made or deleted.
+    /// Called when `bytes` are durable. It is 0 if segments were only created or deleted.
     fn finished(&self, _bytes: usize) {}
 }
 
-/// Looks away.
+/// An observer that does nothing.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Unobserved;
 
 impl Observer for Unobserved {}
 
-/// Who runs the writer.
+/// How the writer is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Threading {
-    /// A thread of its own.
+    /// On its own thread.
     Own,
-    /// Nobody but `Wal::pump`: for simulation, where groups must not depend on timing.
+    /// Only inside `Wal::pump`. This is for simulation, where the grouping of writes must not depend on timing.
     Pumped,
 }
 
@@ -81,12 +84,12 @@ pub enum Threading {
 pub struct WalOptions {
     pub dir: PathBuf,
     pub segment_bytes: u64,
-    /// Newest entries kept in memory.
+    /// Maximum bytes of the newest entries kept in memory.
     pub cache_bytes: usize,
-    /// Bytes queued; above it `append` waits for the disk.
+    /// Maximum bytes queued. At the limit, `append` waits for the disk.
     pub queue_bytes: usize,
-    /// After so long without work the end of the log is marked as durable, so that later damage to it
-    /// is not taken for a torn write. `None`: only at `close`.
+    /// After this much idle time, the writer marks the end of the log as durable, so that later damage there is not
+    /// mistaken for a torn write. With `None` it only does so at `close`.
     pub idle_mark: Option<Duration>,
     pub threading: Threading,
     pub observer: Arc<dyn Observer>,
@@ -111,7 +114,7 @@ impl WalOptions {
         }
     }
 
-    /// Offsets in a segment have 32 bits, with room for one record beyond the segment's end.
+    /// Clamps the segment size so that offsets fit in 32 bits, with room for one record past the segment's end.
     fn segment_bytes_clamped(&self) -> u32 {
         u32::try_from(self.segment_bytes.clamp(1 << 10, 1 << 30)).unwrap_or(1 << 30)
     }
@@ -138,7 +141,7 @@ impl fmt::Debug for WalOptions {
     }
 }
 
-/// What was found at `open`, all of it durable.
+/// The state that `open` recovered. All of it is durable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Recovered {
     pub vote: Option<Bytes>,
@@ -155,14 +158,14 @@ pub struct Recovered {
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
-    /// Something was queued, or the log closes.
+    /// Wakes the writer when something was queued or the log is closing.
     work: Condvar,
-    /// The queue became shorter, or the log has failed.
+    /// Notified when the queue has shrunk or the log has failed.
     room: Condvar,
 }
 
 impl Shared {
-    /// Ends the log: `fatal` for the first fault, then an error for everyone who waits.
+    /// Marks the log as failed. Calls `fatal` if this is the first fault, then fails all waiting callbacks.
     fn fail(&self, fault: &Fault, fatal: &(dyn Fn(&Fault) + Send + Sync), mut waiting: Vec<Done>) {
         let first = {
             let mut state = self.state.lock();
@@ -190,7 +193,7 @@ enum Runner {
     Pumped(Box<Mutex<Writer>>),
 }
 
-/// Closes the log when the last handle goes.
+/// Closes the log when the last handle is dropped.
 struct Owner {
     shared: Arc<Shared>,
     runner: Runner,
@@ -214,15 +217,15 @@ fn closed() -> Fault {
 }
 
 impl Wal {
-    /// Opens or creates the log in `options.dir`, cuts a torn end, and makes what it reports durable.
+    /// Opens or creates the log in `options.dir`, truncates a torn tail, and makes the recovered state durable.
     ///
     /// # Errors
-    /// If the log is damaged, incomplete, of another format, or the disk fails. Nothing is changed then.
+    /// If the log is damaged, incomplete or of another format, in which case nothing is changed, or if the disk fails.
     pub fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Recovered), WalError> {
         open::open(disk, options)
     }
 
-    /// Whether so much is queued that `append` waits.
+    /// Returns whether so much is queued that `append` would wait.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.has_full(&self.owner.shared.state.lock())
@@ -232,8 +235,8 @@ impl Wal {
         state.queued_bytes >= self.owner.options.queue_bytes
     }
 
-    /// Queues entries, which must follow the last one without a hole. They are readable when this
-    /// returns. Waits while too much is queued.
+    /// Queues entries, which must follow the last one without a gap. They are readable when this returns. Blocks while
+    /// the queue is full.
     pub fn append(&self, entries: Vec<WalEntry>, done: Done) {
         let crcs: Vec<u32> = entries.iter().map(|entry| record::payload_crc(&entry.bytes)).collect();
         let mut state = self.owner.shared.state.lock();
@@ -267,14 +270,14 @@ impl Wal {
         });
     }
 
-    /// Goes to disk with the next write; never causes one.
+    /// Saves the committed position with the next write. It never triggers a write itself.
     pub fn save_committed(&self, committed: Bytes) {
         let mut state = self.owner.shared.state.lock();
         state.committed_unsaved |= state.committed.as_ref() != Some(&committed);
         state.committed = Some(committed);
     }
 
-    /// Drops all entries after `last`, or all there are.
+    /// Drops all entries after `last`, or all entries if it is `None`.
     pub fn truncate_after(&self, last: impl Into<Option<u64>>, done: Done) {
         let from = last.into().map_or(0, |last| last.saturating_add(1));
         self.queue(done, |state| {
@@ -283,8 +286,8 @@ impl Wal {
         });
     }
 
-    /// Forgets entries up to and including `index`, even if the log ends before it; the next entry
-    /// then has `index + 1`. `position` is kept with it. Purging never goes back.
+    /// Drops entries up to and including `index`. If the log ends before that, the next entry must have `index + 1`.
+    /// `position` is stored with the index. The purge point never moves backwards.
     pub fn purge(&self, index: u64, position: Bytes, done: Done) {
         self.queue(done, |state| {
             if index == u64::MAX {
@@ -295,28 +298,28 @@ impl Wal {
         });
     }
 
-    /// The entries with `from <= index < to` that the log holds, cut after the first that brings the
-    /// sum of bytes to `max_bytes`; at least one if there is any.
+    /// Returns the stored entries with `from <= index < to`, stopping after the one that brings the total to
+    /// `max_bytes`. Returns at least one entry if there is any.
     ///
     /// # Errors
-    /// If the disk fails or returns something else than was written.
+    /// If the disk fails or returns different bytes than were written.
     pub fn read(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
         read::read(&self.owner.shared, from, to, max_bytes)
     }
 
-    /// The newest vote given to `save_vote`.
+    /// Returns the latest vote passed to `save_vote`.
     #[must_use]
     pub fn vote(&self) -> Option<Bytes> {
         self.owner.shared.state.lock().vote.clone()
     }
 
-    /// The newest position given to `save_committed`.
+    /// Returns the latest position passed to `save_committed`.
     #[must_use]
     pub fn committed(&self) -> Option<Bytes> {
         self.owner.shared.state.lock().committed.clone()
     }
 
-    /// The newest purge: its index and position.
+    /// Returns the index and position of the latest purge.
     #[must_use]
     pub fn purged(&self) -> Option<(u64, Bytes)> {
         self.owner.shared.state.lock().index.purged().cloned()
@@ -333,7 +336,7 @@ impl Wal {
         self.owner.shared.state.lock().index.last()
     }
 
-    /// Bytes that can be logged without taking space from the file system.
+    /// Returns how many bytes can be logged without allocating more disk space.
     #[must_use]
     pub fn reserve_bytes(&self) -> u64 {
         let state = self.owner.shared.state.lock();
@@ -341,34 +344,34 @@ impl Wal {
         left + if state.spare_ready { u64::from(state.segment_bytes) } else { 0 }
     }
 
-    /// Bytes of all segments, about, reserved space included.
+    /// Returns the approximate size of all segments, including reserved space.
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
         let state = self.owner.shared.state.lock();
         (state.files.len() as u64 + u64::from(state.spare_ready)) * u64::from(state.segment_bytes)
     }
 
-    /// Runs the writer on this thread until nothing is queued; only with `Threading::Pumped`.
+    /// Runs the writer on this thread until the queue is empty. Does nothing without `Threading::Pumped`.
     pub fn pump(&self) {
         if let Runner::Pumped(writer) = &self.owner.runner {
             writer.lock().pump();
         }
     }
 
-    /// Makes everything queued durable and ends the writer. Later calls fail.
+    /// Makes everything queued durable and stops the writer. Later calls fail.
     pub fn close(&self) {
         self.owner.close();
     }
 
-    /// Ends the writer without writing what is queued, as a kill of the process would: for simulation.
+    /// Stops the writer without writing what is queued, to simulate a killed process.
     pub fn abandon(&self) {
         let fault = Fault::Invariant("the log was abandoned".into());
         self.owner.shared.fail(&fault, &|_| {}, Vec::new());
         self.owner.close();
     }
 
-    /// Runs `change` and has `done` called when it is durable. A call that breaks the log's rules is
-    /// a bug above: it ends the process like a broken disk.
+    /// Runs `change`, and calls `done` when it is durable. A call that breaks the log's rules is a bug in the caller,
+    /// and ends the process like a disk failure.
     fn queue(&self, done: Done, change: impl FnOnce(&mut State) -> Result<(), Fault>) {
         let shared = &self.owner.shared;
         let mut state = shared.state.lock();
@@ -408,14 +411,14 @@ impl Owner {
         self.shared.room.notify_all();
         match &self.runner {
             Runner::Pumped(writer) => {
-                // Taken already if a callback closes the log.
+                // The lock is already held if a callback is closing the log.
                 if let Some(mut writer) = writer.try_lock() {
                     writer.pump();
                 }
             }
             Runner::Thread(thread) => {
                 let thread = thread.lock().take();
-                // The last handle may go in a callback, on the writer itself.
+                // The last handle may be dropped in a callback, on the writer thread, which cannot join itself.
                 if let Some(thread) = thread
                     && thread.thread().id() != std::thread::current().id()
                 {

@@ -1,6 +1,6 @@
-//! Opening: finds the segments, replays them, makes the end safe to append to, starts the writer.
+//! Opens the log: finds the segments, replays them, makes the end safe to append to, and starts the writer.
 //!
-//! Nothing is written before the whole log has been read and found good.
+//! Nothing is written until the whole log has been read and validated.
 
 use super::index::{LogIndex, Position};
 use super::recover::{Replay, SegmentEnd, data_end, decode_header};
@@ -32,7 +32,7 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
 
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A log that was read and found good; nothing of it was changed.
+/// A log that has been read and validated, but not yet modified.
 struct Found {
     replay: Replay,
     files: BTreeMap<u32, OpenSegment>,
@@ -40,7 +40,8 @@ struct Found {
     last: Option<(u32, SegmentEnd, Vec<u8>)>,
 }
 
-/// Most of a young segment is zeros, which take memory only once they are written.
+/// Reads the first `len` bytes of a file. Trailing zeros are not copied: most of a new segment is zeros, and they take
+/// no memory until they are written.
 fn read_file(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
     let len = usize::try_from(len).map_err(io::Error::other)?;
     let (mut bytes, mut piece) = (vec![0; len], vec![0; len.min(PIECE_BYTES)]);
@@ -59,8 +60,8 @@ fn read_file(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The segments that count: the newest ones without a gap. Older ones behind a gap are leftovers of
-/// an interrupted purge, if what is left turns out to be complete.
+/// Returns the newest run of consecutive segment numbers. Older segments before a gap are leftovers of an interrupted
+/// purge, provided that the run turns out to be complete.
 fn newest_run(found: &[u32]) -> &[u32] {
     let start = (1..found.len()).rev().find(|at| found[*at] != found[at - 1].wrapping_add(1)).unwrap_or(0);
     &found[start..]
@@ -79,7 +80,7 @@ impl Found {
             log.files.insert(*number, open);
         }
         for (at, number) in run.iter().enumerate() {
-            // One segment's bytes in memory at a time.
+            // Keep only one segment's bytes in memory at a time.
             log.last = None;
             let bytes = log.read_segment(*number)?;
             let end = log.replay.segment(*number, &bytes, headers.get(at + 1))?;
@@ -179,10 +180,10 @@ fn open_segment(
     Ok((header, OpenSegment { file, seed }))
 }
 
-/// Makes the end of the log durable and what is behind it zero.
+/// Makes the end of the log durable and zeroes the torn bytes after it.
 ///
-/// The bytes that are not proven durable are written again: after a sync that failed in an earlier
-/// process they may be in the page cache only, clean, and a sync alone would not write them.
+/// Bytes that are not proven durable are written again. After a failed sync in an earlier process, they may exist only
+/// as clean pages in the page cache, which a sync alone would not write.
 fn secure_end(
     disk: &dyn Disk,
     options: &WalOptions,
@@ -199,7 +200,7 @@ fn secure_end(
     disk.sync_dir(&options.dir).map_err(|error| fault(&error))
 }
 
-/// The first group goes out before anyone can call: its failure is the failure of `open`.
+/// Writes the first group and reserves the next segment before the log accepts calls. A failure here fails `open`.
 fn finish_open(writer: &mut Writer, shared: &Shared, group: Vec<super::state::Piece>) -> Result<(), Fault> {
     if !writer.write_group(group) {
         let state = shared.state.lock();

@@ -1,4 +1,4 @@
-//! Reads entries: from the cache if they are there, else from the segments, verified.
+//! Reads entries from the cache if possible, and otherwise from the segments, verifying their checksums.
 
 use super::index::Slot;
 use super::state::OpenSegment;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// One read from disk covers at most this many bytes, or one record.
 const RUN_BYTES_MAX: u32 = 1 << 20;
 
-/// Neighbouring records to be read at once.
+/// Adjacent records that are fetched with one read.
 struct Run {
     first_index: u64,
     segment: u32,
@@ -32,7 +32,7 @@ pub(super) fn read(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Res
     Ok(entries)
 }
 
-/// Decides under the lock what to return, so that later changes can't make a hole in it.
+/// Decides under the lock which entries to return, so that later changes cannot leave a gap in the result.
 fn plan(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<(Vec<Run>, Vec<WalEntry>), Fault> {
     let state = shared.state.lock();
     let Some((first, next)) = state.index.live() else { return Ok((Vec::new(), Vec::new())) };

@@ -1,9 +1,8 @@
-//! One record of the log: a header of 32 bytes, the payload, zeros up to a multiple of eight.
+//! The format of a log record: a 32-byte header, the payload, and zero padding to a multiple of eight.
 //!
-//! The header's checksum covers the payload's checksum, the record's offset and the segment's seed,
-//! so bytes that stood elsewhere or in another segment never pass. `group` is the offset from which
-//! on nothing was known to be durable when the record was written: damage before the `group` of any
-//! valid record can't be a torn write.
+//! The header's checksum covers the payload's checksum, the record's offset and the segment's seed. So bytes from
+//! another offset or segment never validate. `group` is the offset up to which the segment was known to be durable when
+//! the record was written. Damage before the `group` of any valid record therefore cannot be a torn write.
 
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::{crc32c, crc32c_append};
@@ -21,9 +20,9 @@ pub(super) enum Kind {
     Truncate,
     /// Entries up to `index` are dropped; the payload is that index's opaque position.
     Purge,
-    /// First in every segment: all state that earlier segments established.
+    /// The first record of every segment. It holds all state that earlier segments established.
     Checkpoint,
-    /// Says only that everything before it was durable.
+    /// A marker without data. It proves that everything before it was durable.
     Mark,
 }
 
@@ -69,12 +68,12 @@ fn padding(len: usize) -> usize {
     len.wrapping_neg() % ALIGNMENT
 }
 
-/// Bytes that a record with a payload of `len` bytes takes.
+/// Returns the size on disk of a record with a payload of `len` bytes.
 pub(super) fn footprint(len: usize) -> usize {
     HEADER_BYTES + len + padding(len)
 }
 
-/// The checksum of a payload with its padding.
+/// Returns the checksum of a payload including its padding.
 pub(super) fn payload_crc(payload: &[u8]) -> u32 {
     crc32c_append(crc32c(payload), &[0; ALIGNMENT][..padding(payload.len())])
 }
@@ -102,7 +101,7 @@ pub(super) fn push(out: &mut Vec<u8>, seed: u32, offset: u32, header: &Header, p
     crc
 }
 
-/// The header at the start of `bytes`, if one of this segment was written at `offset`.
+/// Decodes the header at the start of `bytes`, if it is valid for this segment and `offset`.
 pub(super) fn decode(bytes: &[u8], seed: u32, offset: u32) -> Option<Header> {
     let head = bytes.get(..HEADER_BYTES)?;
     let mut fields = head;
@@ -123,7 +122,7 @@ pub(super) fn decode(bytes: &[u8], seed: u32, offset: u32) -> Option<Header> {
     Some(Header { kind, len, index, group, payload_crc, crc })
 }
 
-/// The whole record at the start of `bytes`: header and payload, if both are sound.
+/// Decodes the header and payload at the start of `bytes`, if both are valid.
 pub(super) fn decode_whole(bytes: &[u8], seed: u32, offset: u32) -> Option<(Header, &[u8])> {
     let header = decode(bytes, seed, offset)?;
     let len = usize::try_from(header.len).ok()?;
@@ -132,8 +131,7 @@ pub(super) fn decode_whole(bytes: &[u8], seed: u32, offset: u32) -> Option<(Head
     (crc32c(body) == header.payload_crc).then(|| (header, &body[..len]))
 }
 
-/// What a segment starts with, so that all earlier segments can be deleted once their entries are
-/// purged.
+/// The state that each segment starts with, so that all earlier segments can be deleted once their entries are purged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Checkpoint {
     pub vote: Option<Bytes>,
@@ -250,7 +248,7 @@ mod tests {
         }
     }
 
-    /// The layout on disk: never edited, a new format version gets its own.
+    /// Pins the on-disk layout. Never edit this test: a new format version gets its own.
     #[test]
     fn the_layout_is_fixed() {
         let (bytes, _) = record(b"abc");

@@ -1,8 +1,8 @@
-//! Reading the log back: pure functions from the bytes of segments to the state they tell.
+//! Log recovery: pure functions from the bytes of segments to the state that they describe.
 //!
-//! A bad record at the end of the last segment is a torn write, and is cut, unless a later record
-//! says that the bad one had been durable before. Everything else that does not fit is refused. No
-//! allocation is larger than the input by more than the index of its entries. It must not write.
+//! A bad record at the end of the last segment is a torn write and is truncated, unless a later record proves that it
+//! had been durable. Any other inconsistency is an error. No allocation exceeds the input's size by more than the index
+//! of its entries. It must not write.
 
 use super::index::{LogIndex, Position, Slot};
 use super::record::{self, Checkpoint, Kind};
@@ -10,7 +10,7 @@ use super::segment::{self, HeaderProblem};
 use super::{Damage, Missing, WalError};
 use bytes::Bytes;
 
-/// What one segment's bytes turned out to be.
+/// The result of replaying one segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentEnd {
     /// Where the next record goes.
@@ -18,11 +18,11 @@ pub(super) struct SegmentEnd {
     pub allocated: u32,
     pub seed: u32,
     pub last_crc: u32,
-    /// Start of the last record's group: not proven durable from here on.
+    /// The start of the last record's group. Bytes from here on are not proven durable.
     pub group: u32,
-    /// The last record is a mark: all before it is proven durable.
+    /// Whether the last record is a mark, which proves that everything before it is durable.
     pub marked: bool,
-    /// End of the garbage behind `offset`; equal to it if there is none.
+    /// The end of the garbage after `offset`. Equal to `offset` if there is none.
     pub torn_end: u32,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Replay {
 
 const ANYWHERE: Position = Position { segment: u32::MAX, offset: u32::MAX };
 
-/// Where the zeros at the end of `bytes` begin, at or behind `from`.
+/// Returns where the trailing zeros of `bytes` begin, but at least `from`.
 pub(super) fn data_end(bytes: &[u8], from: usize) -> usize {
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut end = bytes.len();
@@ -57,7 +57,7 @@ fn offset_of(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
-/// A record behind the bad one at `bad` that was written when `bad` was durable already.
+/// Returns the offset of a later record that was written when the bad record at `bad` was already durable.
 fn proof_of_damage(bytes: &[u8], seed: u32, bad: usize, end: usize) -> Option<u32> {
     let candidates = (bad..end).step_by(record::ALIGNMENT).skip(1);
     candidates.map(|at| (offset_of(at), bytes.get(at..))).find_map(|(offset, rest)| {
@@ -126,7 +126,7 @@ impl Replay {
         }
         let bad = end.offset as usize;
         if end.offset == segment::FIRST_RECORD {
-            // The header came to its name only after its checkpoint was durable.
+            // A segment only gets its name after its checkpoint is durable.
             return Err(damaged(Damage::Checkpoint));
         }
         let data_end = data_end(bytes, bad.min(bytes.len()));
@@ -189,7 +189,7 @@ impl Replay {
         Ok(())
     }
 
-    /// After the last segment: every live entry must have been found. `oldest` is the first segment there is.
+    /// Checks, after the last segment, that every live entry was found. `oldest` is the first existing segment.
     pub(super) fn finish(&self, oldest: u32) -> Result<(), WalError> {
         match self.index.first() {
             Some(first) if self.index.absent() > 0 => {
@@ -211,8 +211,8 @@ pub(super) fn decode_header(number: u32, bytes: &[u8]) -> Result<(segment::Heade
     Ok((header, seed))
 }
 
-/// Recovers from arbitrary bytes, taken as the segments of one log, each as long as its header says;
-/// the outcome does not matter, that there is one does.
+/// A fuzzing entry point. Treats arbitrary bytes as the segments of one log, each as long as its header says, and runs
+/// recovery on them. The result does not matter, only that recovery returns.
 pub fn fuzz_recover(bytes: &[u8]) {
     drop(replay_bytes(bytes));
 }

@@ -1,9 +1,8 @@
-//! A segment file: its name, and the header of 64 bytes before its first record.
+//! The name of a segment file, and the 64-byte header before its first record.
 //!
-//! The header names the exact end of the segment before it and the checksum of the last record
-//! there, so that a segment cut short, swapped or missing is noticed. The header's own checksum seeds
-//! those of the segment's records. Its size, its magic, its version and the place of its checksum are
-//! the same in all format versions.
+//! The header stores the exact end of the previous segment and the checksum of its last record, so that a truncated,
+//! swapped or missing segment is detected. The header's own checksum seeds the checksums of the segment's records. The
+//! header's size, and the places of its magic, version and checksum, are the same in all format versions.
 
 use bytes::{Buf, BufMut};
 use crc32c::crc32c;
@@ -18,13 +17,13 @@ const SUFFIX: &str = ".wal";
 /// The preallocated file that becomes the next segment.
 pub(super) const SPARE_NAME: &str = "next.spare";
 
-/// Of a segment that is no part of the log any more, and whose space is being freed.
+/// The suffix of a segment that is no longer part of the log, while its space is being freed.
 pub(super) const DROPPED_SUFFIX: &str = ".dropped";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub segment: u32,
-    /// The file was this long, all zeros, before its first record.
+    /// The length to which the file was preallocated with zeros.
     pub allocated: u32,
     pub previous_end: u32,
     pub previous_crc: u32,
@@ -37,7 +36,7 @@ pub(super) enum HeaderProblem {
 }
 
 impl Header {
-    /// The bytes, and the seed of this segment's record checksums.
+    /// Returns the encoded header, and the seed of this segment's record checksums.
     pub(super) fn encode(&self) -> ([u8; HEADER_BYTES], u32) {
         let mut bytes = [0; HEADER_BYTES];
         let mut out = &mut bytes[..];
@@ -82,7 +81,7 @@ pub(super) fn dropped_name(segment: u32) -> String {
     format!("{}{DROPPED_SUFFIX}", file_name(segment))
 }
 
-/// The segment that a file of this name holds, if it is one of ours.
+/// Returns the segment number in a file name, or `None` if the file is not a segment.
 pub(super) fn segment_of(name: &str) -> Option<u32> {
     let digits = name.strip_suffix(SUFFIX)?;
     let well_formed = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -106,7 +105,7 @@ mod tests {
         assert_eq!(Header::decode(&bytes[..63]), Err(HeaderProblem::Damaged));
     }
 
-    /// The layout on disk: never edited, a new format version gets its own.
+    /// Pins the on-disk layout. Never edit this test: a new format version gets its own.
     #[test]
     fn the_layout_is_fixed() {
         let (bytes, _) = Header { segment: 3, allocated: 4096, previous_end: 640, previous_crc: 0xDEAD_BEEF }.encode();

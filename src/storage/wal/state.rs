@@ -1,10 +1,9 @@
-//! What the callers and the writer share: the log as its callers see it, and the encoded records
-//! that still have to be written.
+//! The state that callers and the writer share: the log as callers see it, and the encoded records that are not yet
+//! written.
 //!
-//! A record gets its place on disk when it is queued, under the lock, so the order of calls is the
-//! order on disk. Records queued between two writes form a group: one piece of bytes per segment it
-//! touches. A group is written only after the one before it is durable, hence a piece's start is the
-//! `group` of its records.
+//! A record gets its position on disk when it is queued, under the lock, so the order on disk is the call order. The
+//! records queued between two writes form a group, which has one piece for each segment that it touches. A group is
+//! written only after the previous one is durable, so a piece's start is the `group` of its records.
 
 use super::index::{LogIndex, Position, Slot};
 use super::record::{self, Checkpoint, Kind};
@@ -20,7 +19,7 @@ use std::sync::Arc;
 pub(super) struct Tail {
     pub segment: u32,
     pub offset: u32,
-    /// The segment's allocated length: only a record too long for any segment reaches beyond it.
+    /// The segment's allocated length. Only a record too long for any segment extends past it.
     pub limit: u32,
     pub seed: u32,
     pub last_crc: u32,
@@ -34,7 +33,7 @@ pub(super) struct Piece {
     pub bytes: Vec<u8>,
     pub entries: bool,
     pub vote: bool,
-    /// Once this piece is durable, segments below are not needed.
+    /// Segments below this number can be deleted once this piece is durable.
     pub delete_before: u32,
     pub done: Vec<Done>,
 }
@@ -44,7 +43,7 @@ impl Piece {
         Position { segment: self.segment, offset: self.start + u32_len(self.bytes.len()) }
     }
 
-    /// A piece that begins a segment starts with the segment's header.
+    /// Returns whether this piece begins a segment, and so starts with the segment's header.
     pub(super) fn begins_segment(&self) -> bool {
         self.start == 0 && !self.bytes.is_empty()
     }
@@ -80,20 +79,20 @@ pub(super) struct State {
     pub pieces: Vec<Piece>,
     /// Bytes queued or being written.
     pub queued_bytes: usize,
-    /// Everything before this place is durable.
+    /// Everything before this position is durable.
     pub written: Position,
     /// Nothing was written since the last mark.
     pub marked: bool,
     pub spare_ready: bool,
     pub files: BTreeMap<u32, OpenSegment>,
     pub life: Life,
-    /// The writer sleeps and wants to be woken.
+    /// Whether the writer is asleep and must be woken for new work.
     pub writer_waits: bool,
-    /// A buffer to use again.
+    /// A buffer kept for reuse by the next piece.
     pub recycled: Vec<u8>,
 }
 
-/// Sizes within a segment: `WalOptions` and `WAL_RECORD_BYTES_MAX` keep them far below 4 GiB.
+/// Converts a size within a segment. `WalOptions` and `WAL_RECORD_BYTES_MAX` keep such sizes far below 4 GiB.
 pub(super) fn u32_len(len: usize) -> u32 {
     u32::try_from(len).expect("segments and records are bounded below 4 GiB")
 }
@@ -108,12 +107,12 @@ impl State {
         }
     }
 
-    /// The oldest segment that is needed to recover what is queued so far.
+    /// Returns the oldest segment that is needed to recover everything queued so far.
     fn oldest_needed(&self) -> u32 {
         self.index.oldest_segment().unwrap_or(self.tail.segment)
     }
 
-    /// The piece that takes the next record, or a callback without one.
+    /// Returns the piece for the next record or callback, creating it if needed.
     fn piece(&mut self) -> &mut Piece {
         let Tail { segment, offset, seed, .. } = self.tail;
         if self.pieces.last().is_none_or(|piece| piece.segment != segment) {
@@ -153,7 +152,7 @@ impl State {
         self.piece().delete_before = oldest_needed;
     }
 
-    /// Queues a record, in a new segment if this one is full. Returns its place.
+    /// Queues a record, in a new segment if this one is full. Returns its position.
     pub(super) fn record(&mut self, kind: Kind, index: u64, payload: &[u8], payload_crc: u32) -> Slot {
         let footprint = record::footprint(payload.len()) as u64;
         let full = u64::from(self.tail.offset) + footprint > u64::from(self.tail.limit);
@@ -179,7 +178,7 @@ impl State {
         Slot { at: Position { segment, offset }, len: header.len }
     }
 
-    /// Has `done` called when everything queued so far is durable.
+    /// Registers `done` to be called when everything queued so far is durable.
     pub(super) fn when_durable(&mut self, done: Done) {
         self.piece().done.push(done);
     }
@@ -206,7 +205,7 @@ impl State {
         self.piece().delete_before = oldest_needed;
     }
 
-    /// Everything queued, as one group, with the committed position that came by on the way.
+    /// Takes everything queued as one group, adding the committed position if it has changed.
     pub(super) fn take_group(&mut self) -> Vec<Piece> {
         if self.committed_unsaved
             && let Some(committed) = self.committed.clone()
@@ -217,7 +216,7 @@ impl State {
         std::mem::take(&mut self.pieces)
     }
 
-    /// A group that only says that all before it is durable.
+    /// Queues a mark, which records that everything before it is durable, and takes the group.
     pub(super) fn take_mark(&mut self) -> Vec<Piece> {
         self.record(Kind::Mark, 0, &[], record::payload_crc(&[]));
         let group = self.take_group();

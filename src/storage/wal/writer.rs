@@ -1,7 +1,7 @@
-//! The one writer: takes a group, writes it, syncs it, then calls back.
+//! The log's only writer. It takes a group, writes it, syncs it, and then runs the callbacks.
 //!
-//! The first failed write or sync is final. It calls the fatal handler, then fails every waiting
-//! callback, and nothing is written or acknowledged after it.
+//! The first failed write or sync is final. The writer calls the fatal handler, fails every waiting callback, and never
+//! writes or acknowledges anything again.
 
 use super::state::{Life, OpenSegment, Piece};
 use super::{Done, Fatal, Shared, WalOptions, segment};
@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 /// A buffer larger than this is not kept for the next group.
 const RECYCLED_BYTES_MAX: usize = 4 << 20;
-/// A dropped segment is freed in so many steps: one at once was seen to take 20 ms.
+/// A dropped segment is freed in this many steps. Freeing one at once was measured at 20 ms.
 const FREED_IN: u64 = 8;
-/// Zeros are written this far ahead of the log's end. Of space that is only reserved, the file system notes with
-/// each sync which blocks are in use now, by another write: on ext4 that was a fifth to two fifths of a sync's time.
+/// Zeros are written this far ahead of the log's end. In space that is only preallocated, each sync needs an extra
+/// write to record which blocks are now in use. On ext4 that took one to two fifths of a sync's time.
 const AHEAD_BYTES: usize = 256 << 10;
 static ZEROS: [u8; AHEAD_BYTES] = [0; AHEAD_BYTES];
 
@@ -25,11 +25,11 @@ pub(super) struct Writer {
     disk: Arc<dyn Disk>,
     options: WalOptions,
     active: Option<(u32, Arc<dyn DiskFile>)>,
-    /// As far as something was written to the active segment, be it zeros.
+    /// The offset up to which the active segment has been written, including zeros.
     written_to: u64,
     spare: Option<Arc<dyn DiskFile>>,
-    /// Segments that are dropped, whose space is freed a part after each group: to free much at once would keep
-    /// the next group waiting.
+    /// Dropped segments. Their space is freed in steps, one after each group, because freeing much at once would delay
+    /// the next group.
     dropped: Vec<(u32, Arc<dyn DiskFile>)>,
 }
 
@@ -39,7 +39,7 @@ impl std::fmt::Debug for Writer {
     }
 }
 
-/// Fails the log if the writer's thread ends by a panic, so that nobody waits for it.
+/// Fails the log if the writer's thread panics, so that callers do not wait forever.
 struct PanicGuard {
     shared: Arc<Shared>,
     fatal: Fatal,
@@ -74,7 +74,7 @@ impl Writer {
         }
     }
 
-    /// Writes what is queued now. False if the log has failed.
+    /// Writes everything that is queued. Returns false if a write fails.
     pub(super) fn pump(&mut self) -> bool {
         while let Some(group) = self.next_group(false) {
             if !self.write_group(group) {
@@ -84,7 +84,8 @@ impl Writer {
         true
     }
 
-    /// The next group, or `None`: at the end, and without `wait` also when nothing is queued.
+    /// Returns the next group. Returns `None` once the log is closed or has failed, or if nothing is queued and `wait`
+    /// is false.
     fn next_group(&self, wait: bool) -> Option<Vec<Piece>> {
         let idle_mark = if wait { self.options.idle_mark } else { None };
         let mut state = self.shared.state.lock();
@@ -120,7 +121,7 @@ impl Writer {
         }
     }
 
-    /// Makes a group durable and calls back, piece by piece. False after a failure.
+    /// Makes a group durable and runs its callbacks, piece by piece. Returns false on failure.
     pub(super) fn write_group(&mut self, group: Vec<Piece>) -> bool {
         let mut rotated = false;
         let mut pieces = group.into_iter();
@@ -197,8 +198,8 @@ impl Writer {
         }
     }
 
-    /// The segment gets its name only when its header and first records are durable: a named segment
-    /// without a sound header is damaged, not torn.
+    /// Writes the first piece of a new segment. The file gets its name only once its header and first records are
+    /// durable, so a named segment without a valid header is damaged, not torn.
     fn begin_segment(&mut self, piece: &Piece) -> Result<(), Fault> {
         let reserved = self.spare.take();
         self.written_to = 0;
@@ -223,8 +224,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes zeros behind a piece that ends where nothing was written yet. They are what is read there anyway, so
-    /// it does not matter how much of them survives a crash.
+    /// Writes zeros after a piece that ends in unwritten space, and returns the new `written_to`. That space reads as
+    /// zeros anyway, so it does not matter how many of them survive a crash.
     fn zeroed_ahead(&self, file: &dyn DiskFile, piece: &Piece) -> Result<u64, Fault> {
         let end = u64::from(piece.start) + piece.bytes.len() as u64;
         if end <= self.written_to {
@@ -243,15 +244,15 @@ impl Writer {
         let path = self.options.dir.join(segment::SPARE_NAME);
         let file = self.disk.create(&path)?;
         if let Err(error) = file.allocate(u64::from(self.options.segment_bytes_clamped())) {
-            // The name must be free for the next try; if it can't be freed that one fails.
+            // Free the name for the next attempt. If this removal fails, that attempt fails too.
             drop(self.disk.remove(&path));
             return Err(error);
         }
         Ok(file)
     }
 
-    /// Keeps the space of the next segment in reserve. A full disk is not a failure here: what is
-    /// reserved already can be used up, and it is tried again when segments are deleted.
+    /// Preallocates the next segment. A full disk is not an error here: the space already reserved can still be used,
+    /// and this is retried when segments are deleted.
     pub(super) fn prepare_spare(&mut self) -> Result<(), Fault> {
         if self.spare.is_some() {
             return Ok(());
@@ -287,14 +288,14 @@ impl Writer {
             let renamed = self.disk.rename(&path, &self.options.dir.join(segment::dropped_name(*segment)));
             renamed.map_err(|error| self.fault("drop", *segment, &error))?;
         }
-        // A segment that comes back after a crash must be whole.
+        // Sync the renames before truncating, so that a segment that reappears after a crash is complete.
         self.disk.sync_dir(&self.options.dir).map_err(|error| self.fault("sync the directory of", needed, &error))?;
         self.dropped.extend(dropped.into_iter().map(|(segment, open)| (segment, open.file)));
         self.options.observer.finished(0);
         Ok(())
     }
 
-    /// A dropped segment that nobody reads any more.
+    /// Returns the index in `dropped` of a segment that has no readers left.
     fn freeable(&self) -> Option<usize> {
         self.dropped.iter().position(|(_, file)| Arc::strong_count(file) == 1)
     }

@@ -1,9 +1,9 @@
-//! Engines that fail, lose or damage blocks, or stand still.
+//! Tests with engines that fail, stall, or lose or corrupt blocks.
 
 use super::*;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-/// A store whose faults are sent on instead of ending the process.
+/// Returns a store that sends its faults to a channel instead of ending the process.
 pub(super) fn failing_store(engine: Arc<dyn Engine>) -> (BlockStore, Receiver<Fault>) {
     let (tell, told) = sync_channel(99);
     let fatal: Fatal = Arc::new(move |fault: &Fault| tell.send(fault.clone()).unwrap());
@@ -17,7 +17,7 @@ enum Break {
     Panic,
 }
 
-/// Commits so many times, then breaks.
+/// An engine that breaks after a given number of commits.
 #[derive(Debug)]
 struct Breaking {
     engine: MemoryEngine,
@@ -50,7 +50,7 @@ fn a_failed_commit_ends_the_store_and_wakes_who_waits_for_it() {
     for how in [Break::Refuse, Break::Panic] {
         let engine = Breaking { engine: MemoryEngine::new(), commits_left: AtomicU64::new(3), how };
         let (store, told) = failing_store(Arc::new(engine));
-        // Far more than may be pending: the last appends can only return because the store failed.
+        // This is far more than may be pending, so the last appends can only return because the store failed.
         let refused = (1..=5000).find_map(|main| store.append(vec![record(main, 0, 1000)]).err()).unwrap();
         let fault = told.recv().unwrap();
         assert_eq!(refused.to_string(), fault.to_string());
@@ -95,7 +95,7 @@ fn a_damaged_or_misplaced_block_is_a_fault() {
     told.recv().unwrap();
 }
 
-/// Every commit waits for a token.
+/// An engine whose every commit waits for a token.
 #[derive(Debug)]
 struct Gated {
     engine: MemoryEngine,
@@ -107,7 +107,7 @@ impl Engine for Gated {
         self.engine.get(key)
     }
     fn commit(&self, batch: EngineBatch) -> Result<(), Fault> {
-        // No sender is left: the gate stands open.
+        // Once the sender is dropped, commits no longer wait.
         self.tokens.lock().recv().ok();
         self.engine.commit(batch)
     }
@@ -134,7 +134,7 @@ fn appends_wait_for_a_slow_engine_and_memory_stays_bounded() {
                 worst.fetch_max(store.stats().pending_bytes, Ordering::Relaxed);
             }
         });
-        // 3 MB in commits of at most about 270 KB need at least these tokens.
+        // Writing 3 MB in commits of at most about 270 KB needs at least this many tokens.
         for _ in 0..9 {
             open.send(()).unwrap();
         }

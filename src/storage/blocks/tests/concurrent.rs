@@ -1,11 +1,11 @@
-//! Readers on other threads while one thread appends and trims and engines are replaced.
+//! Tests of concurrent readers while one thread appends and trims, and engines are replaced.
 
 use super::*;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 
 const MAINS: i64 = 12_000;
 
-/// Every third revision is needed for ever.
+/// Every third revision stays live forever.
 fn is_needed(main: i64) -> bool {
     main % 3 == 0
 }
@@ -16,7 +16,7 @@ fn value_bytes(main: i64) -> usize {
 
 struct World {
     store: BlockStore,
-    /// Appended so far, and no longer needed up to here.
+    /// The newest appended revision, and the revision up to which history is compacted.
     newest: AtomicI64,
     compacted: AtomicI64,
     done: AtomicBool,
@@ -27,7 +27,7 @@ impl World {
         let (main, sub) = place;
         match found {
             Some(found) => assert_eq!(*found, *record(main, sub, value_bytes(main))),
-            // Read after the look: what was not compacted even now must have been there.
+            // `compacted` is read after the lookup, so a record that is still not compacted must have been there.
             None => {
                 assert!(!is_needed(main) && main <= self.compacted.load(Ordering::SeqCst), "{place:?} was not found")
             }
@@ -48,7 +48,7 @@ impl World {
                 self.store.trim(upto, &|main, _, _| is_needed(main), 300).unwrap();
             }
             if main % 1000 == 900 {
-                // So that blocks reach the engine before they are trimmed, however slow its thread.
+                // Make sure that blocks reach the engine before they are trimmed, however slow the writer is.
                 self.store.settle().unwrap();
             }
         }

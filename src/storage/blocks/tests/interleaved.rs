@@ -1,11 +1,11 @@
-//! Changes made at the very moment between two steps of a reader or of the writer.
+//! Tests that change the store exactly between two steps of a reader or the writer.
 
 use super::*;
 use std::collections::VecDeque;
 
 type Hook = Box<dyn FnOnce() + Send>;
 
-/// What to do just before the next calls of an engine, one per call.
+/// Callbacks to run just before an engine's next calls, one per call.
 #[derive(Default)]
 struct Hooks {
     before_get: Mutex<VecDeque<Hook>>,
@@ -66,7 +66,7 @@ fn is_kept(main: i64, _: u32, _: &Record) -> bool {
     main % 9 == 1
 }
 
-/// Merges the first blocks into one that begins where the first began.
+/// Merges the first blocks into one that starts at the same position as the first did.
 fn trim(store: &BlockStore) {
     (1..=60).filter(|main| main % 9 != 1).for_each(|main| store.note_dead(main, 0));
     let progress = store.trim(60, &is_kept, usize::MAX).unwrap();
@@ -110,11 +110,11 @@ fn a_block_replaced_while_it_is_copied_to_a_new_engine_stays_readable() {
     let (store, hooks) = hooked_store(Some(50_000));
     let (of_copy, of_write) = (Arc::clone(&store), Arc::clone(&store));
     let of_copy_hooks = Arc::clone(&hooks);
-    // Nobody but the copying reads: the first read is of the first block to be copied.
+    // Only the copy reads from the engine, so the first read is of the first block to be copied.
     hooks.before_get.lock().push_back(Box::new(move || {
         trim(&of_copy);
         let mut before_commit = of_copy_hooks.before_commit.lock();
-        // The next commit is the copy's, the one after that the merged block's.
+        // The next commit writes the copy, and the one after that the merged block.
         before_commit.push_back(Box::new(|| ()));
         before_commit.push_back(Box::new(move || {
             for main in (1..=60).filter(|main| main % 9 == 1) {
@@ -125,7 +125,7 @@ fn a_block_replaced_while_it_is_copied_to_a_new_engine_stays_readable() {
     for main in 1..=500 {
         store.append(vec![record(main, 0, 1000)]).unwrap();
         if main % 50 == 0 {
-            // One commit takes more than an engine here.
+            // Here a single commit could hold more than a full engine.
             store.settle().unwrap();
         }
     }

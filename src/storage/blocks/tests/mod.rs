@@ -30,7 +30,7 @@ fn memory_store() -> BlockStore {
     BlockStore::new(Arc::new(MemoryEngine::new()), options()).unwrap()
 }
 
-/// A record whose every byte follows from its place, so that any reader can check it.
+/// Returns a record that is derived entirely from its position, so that any reader can check it.
 fn record(main: i64, sub: u32, value_bytes: usize) -> Arc<Record> {
     let seed = main.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(u64::from(sub));
     let byte = seed.to_le_bytes()[3];
@@ -66,7 +66,7 @@ fn trim_all(store: &BlockStore, upto: i64, keep: &dyn Fn(i64, u32, &Record) -> b
     }
 }
 
-/// A memory engine that counts what is asked of it.
+/// A memory engine that counts its calls.
 #[derive(Debug, Default)]
 struct Counting {
     engine: MemoryEngine,
@@ -88,7 +88,8 @@ impl Engine for Counting {
     }
 }
 
-/// Full at that many bytes, and copied as soon as one is sparse or there are more than three.
+/// Returns a policy where an engine is full at `full` bytes, and is copied once it is sparse or there are more than
+/// three.
 fn rotation(factory: impl Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync + 'static, full: u64) -> Rotation {
     Rotation { full_bytes_min: full, full_share: 2, engines_max: 3, ..Rotation::new(Arc::new(factory)) }
 }
@@ -117,7 +118,7 @@ fn records_are_found_in_the_tail_in_flight_and_in_the_engine() {
     assert_eq!(engine.gets.load(Ordering::Relaxed), stats.blocks);
 }
 
-/// Crowded after ten reads; notes who has it let go.
+/// An engine that is crowded after ten reads, and records which threads call `let_go`.
 #[derive(Debug, Default)]
 struct Kept {
     engine: MemoryEngine,
@@ -150,7 +151,7 @@ impl Engine for Kept {
 fn what_was_read_is_let_go_of_by_the_writer_and_by_nobody_who_reads() {
     let engine = Arc::new(Kept::default());
     let store = BlockStore::new(Arc::clone(&engine) as Arc<dyn Engine>, options()).unwrap();
-    // More blocks than the cache has room for: the reading goes on for as long as the writer takes to wake.
+    // Use more blocks than the cache holds, so that reads keep hitting the engine until the writer wakes.
     let mains = 5000;
     for main in 1..=mains {
         store.append(vec![record(main, 0, 1000)]).unwrap();
@@ -219,7 +220,7 @@ fn a_walk_returns_whole_revisions_across_blocks_and_tail() {
     assert_eq!(records.len(), 100, "bounded in bytes too, but never inside a revision");
 }
 
-/// Walks of some keys find what a walk of all finds of them, and say how far they have looked.
+/// A filtered walk finds the same matching records as a full walk, and reports how far it has scanned.
 #[test]
 fn a_walk_of_some_keys_passes_the_others_and_says_how_far() {
     let store = memory_store();
@@ -267,7 +268,7 @@ fn a_history_read_in_pages_takes_each_block_from_the_engine_once() {
     }
 }
 
-/// Bytes that a few records share with a whole block would keep it in memory.
+/// A few records that shared a block's buffer would keep the whole block in memory.
 #[test]
 fn records_share_a_block_only_if_most_of_it_was_wanted() {
     let store = memory_store();
@@ -329,7 +330,7 @@ fn wrong_words_about_the_dead_cost_no_record() {
         store.append(vec![record(main, 0, 100)]).unwrap();
     }
     store.settle().unwrap();
-    // As many words as there are records, but one of them twice over, or of none at all.
+    // Make as many reports as there are records, but repeat one record or name records that do not exist.
     (1..=1000).for_each(|_| store.note_dead(1, 0));
     (200..=1000).for_each(|main| store.note_dead(main, 7));
     let sealed = usize::try_from(store.stats().records).unwrap();
@@ -367,7 +368,7 @@ fn a_trim_merges_what_survives_into_full_blocks() {
 #[test]
 fn a_trim_goes_by_bytes_and_not_by_the_number_of_records() {
     let store = memory_store();
-    // In every block one large record that dies and many small ones that live.
+    // Every block has one large record that dies and many small ones that stay live.
     for main in 1..=3000 {
         store.append(vec![record(main, 0, if main % 20 == 0 { 9000 } else { 10 })]).unwrap();
     }
@@ -470,7 +471,7 @@ fn a_closed_store_refuses_and_lets_go_of_its_engine() {
 
 type Made = Arc<RwLock<Vec<std::sync::Weak<dyn Engine>>>>;
 
-/// Makes engines and remembers them.
+/// Returns an engine factory, and weak references to the engines that it creates.
 fn remembered() -> (Made, impl Fn() -> Result<Arc<dyn Engine>, Fault> + Clone) {
     let engines = Made::default();
     let made = Arc::clone(&engines);
@@ -493,7 +494,7 @@ fn emptied_engines_go_and_sparse_ones_are_copied() {
     let rotation = Rotation { full_bytes_min: 40_000, ..Rotation::new(Arc::new(factory)) };
     let options = BlockOptions { rotation: Some(rotation), ..options() };
     let store = BlockStore::new(first, options).unwrap();
-    // The newest stay a while, so that blocks are written before most of their records die.
+    // The newest records stay for a while, so that blocks are written before most of their records die.
     let keep = |main: i64, _: u32, _: &Record| main % 40 == 0;
     let mut sealed = 0;
     for main in 1..=20_000 {
@@ -505,7 +506,7 @@ fn emptied_engines_go_and_sparse_ones_are_copied() {
             store.settle().unwrap();
             let stats = store.stats();
             let disk: u64 = living(&engines).iter().map(|engine| engine.disk_bytes().unwrap()).sum();
-            // Older ones are a third full, the newest has the size of a full one and what one commit adds.
+            // Older engines are a third full. The newest may have the size of a full engine plus one commit.
             assert!(disk <= 80_000 + 3 * stats.bytes, "{disk} bytes of files: {stats:?}");
         }
     }
@@ -515,7 +516,7 @@ fn emptied_engines_go_and_sparse_ones_are_copied() {
     for main in (1..=sealed).filter(|main| main % 40 == 0) {
         assert_eq!(store.get(main, 0).unwrap(), Some(record(main, 0, 100)));
     }
-    // All goes but the engine that is written to.
+    // Every engine is dropped except the one that receives the writes.
     (1..=sealed).filter(|main| main % 40 == 0).for_each(|main| store.note_dead(main, 0));
     trim_all(&store, 20_000, &|_, _, _| false);
     store.settle().unwrap();
@@ -533,7 +534,7 @@ fn history_that_stays_lies_in_few_engines() {
     let store = BlockStore::new(first, options).unwrap();
     for main in 1..=3000 {
         store.append(vec![record(main, 0, 500)]).unwrap();
-        // Not one group, however late the writer wakes: it begins an engine at most once for each.
+        // Force several commits, however late the writer wakes. It starts at most one engine per commit.
         if main % 100 == 0 {
             store.settle().unwrap();
         }
@@ -542,7 +543,7 @@ fn history_that_stays_lies_in_few_engines() {
     assert!((1..=3000).all(|main| store.get(main, 0).unwrap() == Some(record(main, 0, 500))));
 }
 
-/// Moves all blocks of a store into another as an image does, and answers what was in them.
+/// Copies all blocks of one store into another, as a snapshot image does, and returns their records.
 fn copy(from: &BlockStore, to: &BlockStore) -> Vec<Arc<Record>> {
     let mut copied = Vec::new();
     let mut next = (0, 0);
@@ -566,7 +567,7 @@ fn copy(from: &BlockStore, to: &BlockStore) -> Vec<Arc<Record>> {
 #[test]
 fn encoded_blocks_are_read_walked_counted_and_trimmed_like_appended_ones() {
     let (of, copy_of) = (memory_store(), memory_store());
-    // Some blocks in the engine, some perhaps on their way, and a tail.
+    // Some blocks are in the engine, some may be pending, and there is a tail.
     for main in 1..=300 {
         of.append(vec![record(main, 0, 200), record(main, 7, 10)]).unwrap();
         if main == 150 {
@@ -605,7 +606,7 @@ fn encoded_blocks_out_of_order_end_the_store() {
     assert!(store.get(5, 0).is_err());
 }
 
-/// An engine with a block for each of so many records, which are of 1000 bytes, and the blocks.
+/// Returns an engine with `records` blocks of one 1000-byte record each, and those blocks.
 fn filled(records: i64) -> (Arc<Counting>, Vec<EncodedBlock>) {
     let engine = Arc::new(Counting::default());
     let block = |main: i64| {
@@ -620,7 +621,7 @@ fn filled(records: i64) -> (Arc<Counting>, Vec<EncodedBlock>) {
     (engine, blocks)
 }
 
-/// The store lets go of the engine, and with it of its file.
+/// Waits until the store has dropped the engine, and with it the engine's file.
 fn goes(engine: Arc<Counting>) {
     let left = Arc::downgrade(&engine);
     drop(engine);
@@ -651,7 +652,7 @@ fn adopted_blocks_are_read_where_they_are_and_those_that_follow_are_written() {
     assert_eq!(walk(&store, 99, 4), [99, 100, 101, 102].map(|main| record(main, 0, 1000)));
     assert_eq!(adopted.gets.load(Ordering::Relaxed), 100);
     assert_eq!((store.stats().engines, store.stats().records + store.stats().tail_records), (2, 200));
-    // Once nothing of it is needed it goes, and with it the file.
+    // Once none of its records is live, the adopted engine is dropped, and its file with it.
     assert!(trim_all(&store, 150, &|main, _, _| main > 100).removed >= 100);
     goes(adopted);
     assert_eq!((store.stats().engines, store.get(100, 0).unwrap()), (1, None));

@@ -1,4 +1,4 @@
-//! Random histories, over the same engines, each against its own map of records.
+//! Runs random operations on histories that share engines, and checks each history against its own map of records.
 
 use super::*;
 use crate::storage::sled::SledFactory;
@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Revisions of one batch; each is the sizes of its records' values.
+    /// Appends one batch. Each revision is given as the value sizes of its records.
     Append(Vec<Vec<usize>>),
-    /// Every n-th record at or below a share of history is no longer needed; told of or found by trims.
+    /// Every n-th record in the oldest `percent` of history dies. If `told`, this is reported with `note_dead`.
+    /// Otherwise trims have to find out.
     Die {
         every: usize,
         offset: usize,
@@ -24,7 +25,7 @@ enum Step {
     Pin(i64),
     Unpin,
     Settle,
-    /// It ends, and another begins.
+    /// Drops the history and starts a new one.
     Anew,
 }
 
@@ -53,7 +54,7 @@ struct World {
     records: BTreeMap<Place, Arc<Record>>,
     dead: BTreeSet<Place>,
     untold: Vec<Place>,
-    /// Pins, each with what was dead already when it was taken.
+    /// The pins, each with the records that were already dead when it was taken.
     pins: Vec<(Pin, BTreeSet<Place>)>,
     main: i64,
 }
@@ -144,10 +145,10 @@ impl World {
         }
     }
 
-    /// With nothing pinned and everything trimmed, space is bounded by what is needed.
+    /// Checks that, with nothing pinned and everything trimmed, the space used is bounded by the live data.
     fn check_space(&mut self) {
         self.pins.clear();
-        // Late: trims may have found some of them themselves.
+        // These reports come late, so trims may already have found some of the records.
         for (main, sub) in self.untold.drain(..) {
             self.store.note_dead(main, sub);
         }

@@ -1,4 +1,4 @@
-//! A flood of batches of all sizes into sled, with overwrites, trims and reads: nothing may stall.
+//! Floods sled with batches of all sizes, along with overwrites, trims and reads, and checks that nothing stalls.
 
 use super::*;
 use crate::env::{Clock, SystemClock};
@@ -53,7 +53,7 @@ impl Flood {
         done
     }
 
-    /// One batch in which the newest hundred revisions stay needed, and every 64th for ever.
+    /// Appends one batch, then trims and reads. The newest hundred revisions stay live, and every 64th record forever.
     fn step(&mut self, batch: u32) {
         self.main += 1;
         let main = self.main;

@@ -1,4 +1,4 @@
-//! What the log does when nothing goes wrong.
+//! Tests of the log's normal operation.
 
 use super::harness::*;
 use crate::storage::disk::Disk;
@@ -275,7 +275,7 @@ fn an_idle_log_marks_its_end() {
     let (wal, _) = Wal::open(Arc::new(disk.clone()), options).unwrap();
     let (acks, acked) = mpsc::channel();
     let writes = |disk: &SimDisk| disk.trace().iter().filter(|(operation, _)| *operation == Operation::Write).count();
-    // The writer's thread counts, because the mark may be written before this thread wakes up.
+    // Count on the writer's thread, because the mark may be written before this thread wakes up.
     let counted = disk.clone();
     wal.append(
         vec![WalEntry { index: 0, bytes: payload(1, 50) }],
@@ -286,7 +286,7 @@ fn an_idle_log_marks_its_end() {
         std::thread::yield_now();
     }
     wal.abandon();
-    // The entry was acknowledged and then damaged: with the mark behind it that is no torn write.
+    // Damage the acknowledged entry. The mark after it proves that this is not a torn write.
     let path = Path::new(DIR).join(&segment_files(&disk)[0]);
     let mut bytes = disk.contents(&path).unwrap();
     let at = bytes.windows(8).rposition(|window| window == 1_u64.to_le_bytes()).unwrap();

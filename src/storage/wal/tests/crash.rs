@@ -1,4 +1,4 @@
-//! Power loss after every single disk operation, with random subsets of what was not synced.
+//! Tests of power loss after every single disk operation, with random subsets of the unsynced data surviving.
 
 use super::harness::*;
 use crate::storage::mutant::Mutant;
@@ -35,8 +35,7 @@ fn crash_after(operations: u64, calls: &[Call], seeds: u64, page: usize, mutant:
     Ok(())
 }
 
-/// What recovery reported must be durable: it survives another crash that forgets all else, and the
-/// log goes on from there.
+/// Checks that the recovered state is durable: it must survive another crash, and the log must then accept new writes.
 fn check_after_recovery(
     driver: &Driver,
     disk: &SimDisk,

@@ -1,4 +1,4 @@
-//! A log cut, flipped, zeroed, overwritten or repeated at every byte.
+//! Tests with a log that is truncated, bit-flipped, zeroed, overwritten or duplicated at every byte.
 
 use super::harness::*;
 use crate::storage::disk::Disk;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 const SEGMENT: u64 = 8192;
 
-/// A log in one segment, with the place of every record.
+/// A single-segment log, with the position of every record.
 struct Specimen {
     driver: Driver,
     path: PathBuf,
@@ -68,7 +68,7 @@ impl Specimen {
         disk
     }
 
-    /// The newest call whose records all end at or before `at`.
+    /// Returns the newest call whose records all end at or before `at`.
     fn call_before(&self, at: usize) -> usize {
         self.records.iter().rev().find(|(end, _)| *end <= at).map_or(0, |(_, call)| *call)
     }
@@ -81,8 +81,8 @@ impl Specimen {
         Ok((opened, found))
     }
 
-    /// Bytes changed from `from` on, and a log that lost no more than the records there; what is
-    /// appended to it is not disturbed by the garbage.
+    /// Checks that a log with bytes changed from `from` on loses only the records there, and that the garbage does not
+    /// affect later appends.
     fn keeps_prefix(&self, bytes: &[u8], from: usize) {
         let (mut opened, found) = self.open(bytes, None).unwrap_or_else(|error| panic!("changed from {from}: {error}"));
         let expected = self.call_before(from);
@@ -104,7 +104,7 @@ impl Specimen {
     }
 }
 
-/// Damage before the last group is refused; in it, the records before it are kept.
+/// Checks that damage before the last group is refused, and that damage within it keeps the records before the damage.
 pub(super) fn flip_every_byte(mutant: Option<Mutant>) -> Result<(), String> {
     let specimen = specimen();
     for at in 0..specimen.end + 64 {
@@ -143,7 +143,7 @@ fn a_flipped_bit_in_durable_data_is_refused_untouched() {
     }
 }
 
-/// Where the first segment's checkpoint ends: before it, nothing is a torn write.
+/// Returns the end of the first segment's checkpoint. Damage before it is never a torn write.
 fn first_tearable(specimen: &Specimen) -> usize {
     let checkpoint = crate::storage::wal::record::Checkpoint::default().encode();
     let end = HEADER_BYTES + record::footprint(checkpoint.len());
@@ -182,7 +182,7 @@ fn garbage_from_every_byte_on() {
 
 #[test]
 fn a_file_cut_at_every_byte_is_refused() {
-    // Files are allocated before they get their name: no crash makes one shorter.
+    // Files are allocated before they get their name, so no crash makes one shorter.
     let specimen = specimen();
     for at in 0..specimen.bytes.len() {
         if at % 5 == 0 || at < 100 {

@@ -22,8 +22,8 @@ fn tolerable(disk: &SimDisk, operation: u64, injected: Injected) -> bool {
     injected == Injected::Enospc && reserving
 }
 
-/// Fails one operation, then loses power: nothing acknowledged may be lost, nor anything
-/// acknowledged after the failure.
+/// Fails one operation, then cuts the power. Nothing acknowledged may be lost, and nothing may be acknowledged after
+/// the failure.
 fn fail_one(operation: u64, injected: Injected, mutant: Option<Mutant>) -> Result<(), String> {
     let disk = SimDisk::with_page_bytes(512);
     disk.inject(operation, injected);
@@ -51,7 +51,7 @@ fn fail_one(operation: u64, injected: Injected, mutant: Option<Mutant>) -> Resul
         copy.crash(survivors);
         let what = format!("operation {operation}, {injected:?}, {survivors:?}");
         check(&driver, &copy, SEGMENT, mutant).map_err(|problem| format!("{what}: {problem}"))?;
-        // The process alone restarts, then the power goes: what was recovered must be durable.
+        // Restart only the process, then cut the power. The recovered state must be durable.
         let copy = disk.fork();
         copy.restart_process();
         let second = Driver::open(&copy, SEGMENT, mutant).map_err(|error| format!("{what}: {error}"))?;

@@ -1,4 +1,4 @@
-//! Recovery from arbitrary bytes: it ends, without a panic.
+//! Tests that recovery from arbitrary bytes terminates without a panic.
 
 use super::harness::*;
 use crate::storage::simdisk::SimDisk;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::path::Path;
 
-/// The segments of a sound log, one after the other.
+/// Returns the concatenated segments of a valid log.
 fn sound_log() -> Vec<u8> {
     let mut driver = Driver::open(&SimDisk::new(), 1024, None).unwrap();
     driver.run(&mixed_calls()[..16]);
@@ -38,7 +38,7 @@ fn a_sound_log_and_every_prefix_of_it() {
     }
 }
 
-/// Any index, the extremes above all.
+/// Generates arbitrary indexes, favouring the extremes.
 fn index() -> impl Strategy<Value = u64> {
     prop_oneof![0..6_u64, (0..4_u64).prop_map(|below| u64::MAX - below), any::<u64>()]
 }
@@ -61,7 +61,7 @@ fn checkpoint() -> impl Strategy<Value = Checkpoint> {
     })
 }
 
-/// A segment whose checksums are all right and whose content may be anything.
+/// Builds a segment with valid checksums and arbitrary content.
 fn signed_segment(number: u32, checkpoint: &Checkpoint, records: &[(Kind, u64, u32, usize)]) -> Vec<u8> {
     let checkpoint = checkpoint.encode();
     let payloads = records.iter().map(|(.., len)| *len).chain([checkpoint.len()]);

@@ -1,4 +1,4 @@
-//! What the tests share: calls to the log, a naive model of it, and the one rule of recovery.
+//! Shared test code: calls to the log, a naive model of it, and the check of a recovered log.
 
 use crate::model::Fault;
 use crate::storage::disk::Disk;
@@ -15,15 +15,15 @@ pub(super) const DIR: &str = "/data/wal";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Call {
-    /// Entries with payloads of these lengths.
+    /// Appends entries with payloads of these lengths.
     Append(Vec<usize>),
     Vote,
     Committed,
     /// Keeps this many of the live entries.
     Truncate(u64),
-    /// Forgets this many of the live entries; more than there are moves the start beyond the end.
+    /// Purges up to and including the entry this far after the first live one. That may be past the end of the log.
     Purge(u64),
-    /// Everything queued since the last one becomes one group.
+    /// Writes everything queued since the previous `Pump` as one group.
     Pump,
 }
 
@@ -33,11 +33,11 @@ pub(super) struct Model {
     pub vote: Option<Bytes>,
     pub purged: Option<(u64, Bytes)>,
     pub entries: BTreeMap<u64, Bytes>,
-    /// What no entry and no purge tells: where the next entry of an emptied log goes.
+    /// The next index of an emptied log, for when no entry or purge determines it.
     next: u64,
 }
 
-/// What the log said, in order.
+/// What the log has reported through its callbacks.
 #[derive(Debug, Default)]
 pub(super) struct Told {
     /// The newest call that was acknowledged.
@@ -50,8 +50,8 @@ pub(super) struct Told {
 pub(super) struct Driver {
     pub wal: Wal,
     pub disk: SimDisk,
-    /// The model after each record; the first is where the log started. What is not acknowledged may
-    /// survive in part, record by record.
+    /// The model after each record, starting with the initial state. Unacknowledged calls may survive in part, record
+    /// by record.
     pub history: Vec<Model>,
     pub committed: Vec<Option<Bytes>>,
     pub told: Arc<Mutex<Told>>,
@@ -88,7 +88,7 @@ pub(super) fn open_sim(
     Wal::open(Arc::new(disk.clone()), sim_options(segment_bytes, mutant, told_fatal(told)))
 }
 
-/// All entries, read in three ways that must agree.
+/// Reads all entries in three ways, and checks that they agree.
 pub(super) fn read_all(wal: &Wal) -> Result<BTreeMap<u64, Bytes>, Fault> {
     let at_once = wal.read(0, u64::MAX, usize::MAX)?;
     let mut one_by_one = Vec::new();
@@ -110,7 +110,7 @@ pub(super) fn read_all(wal: &Wal) -> Result<BTreeMap<u64, Bytes>, Fault> {
     Ok(at_once.into_iter().map(|WalEntry { index, bytes }| (index, bytes)).collect())
 }
 
-/// The state of an open log, as the model has it.
+/// Returns the state of an open log as a `Model`.
 pub(super) fn observe(wal: &Wal) -> Model {
     let entries = read_all(wal).expect("an intact log reads");
     let model = Model { vote: wal.vote(), purged: wal.purged(), entries, next: 0 };
@@ -170,7 +170,7 @@ impl Driver {
         Ok(Self { wal, disk: disk.clone(), history: vec![start], committed, told, serial: 0 })
     }
 
-    /// Acknowledges everything up to the last of the `records` that are being queued.
+    /// Returns a callback that acknowledges everything up to the last of the `records` being queued.
     fn done(&self, records: usize) -> Done {
         let told = self.told.clone();
         let call = self.history.len() - 1 + records;
@@ -242,8 +242,8 @@ impl Driver {
         self.history.last().expect("it has a start")
     }
 
-    /// The rule: a recovered log is the model after some record, none older than the last acknowledged
-    /// one. Returns which.
+    /// Checks that a recovered log equals the model after some record, no older than the last acknowledged one. Returns
+    /// that record's number.
     pub(super) fn check_recovered(&self, recovered: &Wal) -> Result<usize, String> {
         let found = observe(recovered);
         let acked = self.told.lock().acked;
@@ -259,7 +259,7 @@ impl Driver {
     }
 }
 
-/// Opens the log again and applies the rule.
+/// Reopens the log and runs `check_recovered` on it.
 pub(super) fn check(driver: &Driver, disk: &SimDisk, segment_bytes: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let told = Arc::new(Mutex::new(Told::default()));
     let (wal, recovered) = open_sim(disk, segment_bytes, mutant, &told).map_err(|error| error.to_string())?;
@@ -280,7 +280,7 @@ pub(super) fn names_of(disk: &SimDisk, suffix: &str) -> Vec<String> {
     names.into_iter().filter(|name| name.ends_with(suffix)).collect()
 }
 
-/// A bit of everything, in groups of different sizes, over several segments of 2 KiB.
+/// Returns calls of every kind, in groups of different sizes, that span several 2 KiB segments.
 pub(super) fn mixed_calls() -> Vec<Call> {
     use Call::{Append, Committed, Pump, Purge, Truncate, Vote};
     vec![

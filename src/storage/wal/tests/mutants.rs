@@ -1,4 +1,4 @@
-//! Positive controls: each planted bug must be found by the check that is there to find it.
+//! Positive controls: each planted bug must be caught by the check that is meant to catch it.
 
 use super::harness::*;
 use super::{crash, damage, faults};

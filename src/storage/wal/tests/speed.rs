@@ -1,4 +1,4 @@
-//! Not a check: prints what the log does on the disk below the temporary directory.
+//! A benchmark that prints the log's throughput on the disk of the temporary directory.
 
 use super::harness::payload;
 use crate::storage::disk::Disk;
