@@ -1,4 +1,4 @@
-//! Backups that members keep by themselves, and the states that come back from them.
+//! Continuous backups, and restoring from them.
 
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::run::tenure;
@@ -13,7 +13,7 @@ const LONG: Duration = Duration::from_secs(60);
 
 type Keys = BTreeMap<String, String>;
 
-/// All keys with their values, now or at that time.
+/// Returns all keys with their values, either now or as of the time `at`.
 fn keys(node: &Node, at: Option<&str>) -> Keys {
     let at = at.map_or_else(Vec::new, |at| vec!["--at", at]);
     let entries = tenure(&node.url(), &[&["export"], &at[..]].concat()).exits(0).out;
@@ -40,7 +40,7 @@ pub(crate) async fn mark_moment(client: &Client) -> String {
     history["items"][0]["at"].as_str().expect("the time of the deletion").to_owned()
 }
 
-/// What a fresh member holds that is started on a restored directory.
+/// Restores a backup into a fresh directory, starts a member on it, and returns its keys.
 async fn restored(from: &str, more: &[&str]) -> Keys {
     let data = Data::fresh();
     let dir = data.path().display().to_string();
@@ -49,12 +49,12 @@ async fn restored(from: &str, more: &[&str]) -> Keys {
     keys(&node, None)
 }
 
-/// Until a whole image was read back, and everything written before that time is in the backup.
+/// Waits until an image has been verified and the backup holds everything written before `since`.
 async fn is_up_to_date(from: &str, since: &str) {
     has(from, "until", since).await;
 }
 
-/// Until there is an image, read back, that ends (`until`) or begins (`from`) at that time or later.
+/// Waits for a verified image whose `end` field (`from` or `until`) is at or after `since`.
 async fn has(from: &str, end: &str, since: &str) {
     eventually("the backup is up to date", LONG, async || {
         let lines = tenure("", &["backup", "status", "--from", from, "-o", "ndjson"]).out;
@@ -103,8 +103,8 @@ async fn any_moment_comes_back_as_history_tells_it() {
     assert!(nowhere.error.contains("no such directory") && !mistyped.exists(), "{}", nowhere.error);
 }
 
-/// The leader dies while clients write, and a few seconds later all disks are lost: a second of what was answered is gone
-/// at most.
+/// The leader dies while clients write, and a few seconds later all disks are lost. At most one second of acknowledged
+/// writes may be missing.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn losing_all_disks_costs_a_second_of_writes() {
@@ -172,7 +172,7 @@ async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
     let replaced = mark_moment(&client).await;
     run(&[&back[..], &["tenure"]].concat());
     assert_eq!(keys(&node, None), held("1"));
-    // What follows is in the backup, too, once there is an image of the state from outside.
+    // Later writes are backed up too, once there is an image of the restored state.
     has(&from, "from", &replaced).await;
     run(&["put", "color", "white"]);
     run(&["put", "color", "black"]);
@@ -189,7 +189,7 @@ async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
     assert_eq!(keys(&alone, None), Keys::from([("color".to_owned(), "blue".to_owned())]), "a store of its own");
 }
 
-/// Whatever it was doing for its backups: they go on from there.
+/// Backups resume after a kill, whichever step it interrupted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
     let backups = TempDir::new().unwrap();
@@ -218,7 +218,7 @@ async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
     assert_eq!(missing, 0, "of {}", written.len());
 }
 
-/// As the first release with such backups wrote them.
+/// The fixture was written by the first release that had continuous backups.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_written_in_the_first_form_is_read() {
     let from = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/backups-1");

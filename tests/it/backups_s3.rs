@@ -1,4 +1,4 @@
-//! Backups to a real S3 server on this host, which is slow, fails, breaks off and loses its bucket.
+//! Backups to a real local S3 server that is slow, returns errors, drops connections and loses its bucket.
 
 use crate::backups::mark_moment;
 use crate::support::members::Client;
@@ -27,9 +27,9 @@ enum Mood {
     Slow = 1,
     /// Every other request is answered 503.
     Failing = 2,
-    /// Every other connection breaks while it is asked.
+    /// Every other request has its connection dropped.
     Breaking = 3,
-    /// There is no such bucket.
+    /// The bucket does not exist.
     Gone = 4,
 }
 
@@ -111,7 +111,7 @@ impl Store {
         Ran { code: output.status.code().unwrap_or(-1), out: text(&output.stdout), error: text(&output.stderr) }
     }
 
-    /// Until what was written before the call can be restored.
+    /// Waits until everything written before this call can be restored.
     async fn holds_all(&self, client: &Client, what: &str) {
         let now = mark_moment(client).await;
         eventually(what, LONG, async || {
@@ -157,7 +157,7 @@ async fn backups_go_on_whatever_the_store_does_and_catch_up() {
     let begun = std::time::Instant::now();
     write().await;
     assert!(begun.elapsed() < Duration::from_secs(2), "writes do not wait for the backup");
-    // More than the log holds: the backup has to begin again with a whole image.
+    // Write more than the log retains, so that the backup has to start over with a full image.
     let long = "v".repeat(20_000);
     for _ in 0..40 {
         client.put("long", &long).await;

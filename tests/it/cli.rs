@@ -1,5 +1,5 @@
-//! The command line against a real member: every command, exit code and output mode, by the real
-//! binary. What a terminal would change is tested beside the code; here nothing is a terminal.
+//! Runs the real binary against a real member, and covers every command, exit code and output mode. No test in this
+//! file uses a terminal; unit tests cover terminal behaviour.
 
 mod limits;
 mod round_trips;
@@ -54,7 +54,7 @@ impl Ran {
     }
 }
 
-/// The binary in an empty environment, with a directory of its own.
+/// Runs the binary in an empty environment and its own directory.
 struct Shell {
     url: String,
     dir: tempfile::TempDir,
@@ -89,7 +89,7 @@ impl Shell {
         self.dir.path().join(name)
     }
 
-    /// What a shell makes of one line, with the binary's name in `$TENURE`.
+    /// Runs one line in `sh`, with the binary's path in `$TENURE`.
     fn script(&self, line: &str) -> Ran {
         let mut command = Command::new("sh");
         let envs: Vec<_> = self.command().get_envs().filter_map(|(k, v)| Some((k.to_owned(), v?.to_owned()))).collect();
@@ -97,7 +97,7 @@ impl Shell {
         finish(&mut command, b"")
     }
 
-    /// The revision of the last write.
+    /// Writes a key and returns the revision of the write.
     fn put(&self, key: &str, value: &str) -> i64 {
         self.run(&["put", key, value, "-o", "json"]).ok().json()["revision"].as_i64().unwrap()
     }
@@ -311,7 +311,7 @@ fn ls_shows_one_level_or_all() {
     assert_eq!(lines[2][1..], ["1", "4", "-", "zed"]);
 }
 
-/// More keys than a page holds, all of them once and in order.
+/// A listing that spans several pages returns every key once, in order.
 #[test]
 fn listings_cross_pages() {
     let server = support::server();
@@ -346,7 +346,7 @@ fn history_shows_versions_and_what_they_changed() {
         "revision {}  delete (deleted)\n-one\n-2\nrevision {second}  version 2  put\n one\n-two\n+2\nrevision {first}  version 1  put\n+one\n+two\n",
         second + 1
     );
-    // Without the times, which are others at each run.
+    // Strip the timestamps, which differ on each run.
     let timeless = |line: &str| line.split("  20").next().unwrap_or_default().to_owned() + "\n";
     assert_eq!(diff.text().lines().map(timeless).collect::<String>(), wanted);
     assert!(!diff.text().contains('\x1b'));
@@ -546,7 +546,7 @@ fn export_and_import_carry_everything_over() {
     source.put("app/text", "grüße\n");
     source.fed(b"\xff\x00\xfe", &["put", "app/binary"]).ok();
     source.run(&["put", "app/typed", "{}", "--content-type", "application/json"]).ok();
-    // Each NUL is six bytes of a line, and this is the longest value.
+    // The worst case for an export line: a value of the maximum size, where each NUL is escaped to six bytes.
     let zeros = vec![0; 1_572_864];
     source.fed(&zeros, &["put", "app/zeros"]).ok();
     source.put("other", "x");
@@ -628,7 +628,7 @@ fn whatever_writes_heeds_fences() {
     let server = support::server();
     let shell = Shell::on(&server.url());
     shell.put("k", "1");
-    // The claim is there for the first and taken away for the second.
+    // The lock is held during the first put, and broken before the second.
     let script = "\"$TENURE\" put k 2 && \"$TENURE\" lock break deploy && \"$TENURE\" put k 3";
     let ran = shell.script(&format!("TENURE_OUTPUT=value \"$TENURE\" lock deploy -- sh -c '{script}'"));
     assert!(ran.code == 4 && ran.stderr.contains("deploy"), "{} {}", ran.code, ran.stderr);
@@ -660,7 +660,7 @@ fn whatever_writes_heeds_fences() {
     assert!(wrong.stderr.contains("name=token"), "{}", wrong.stderr);
 }
 
-/// A member of our own making, ended when dropped.
+/// A `tenure serve` process that is killed on drop.
 struct Member {
     process: Child,
     url: String,
@@ -840,7 +840,8 @@ fn an_unreachable_member_exits_with_7_and_another_is_tried() {
     shell.run(&["get", "k", "--endpoints", "ftp://x"]).exits(2);
 }
 
-/// A stand-in for a member, for answers that a healthy one does not give.
+/// Starts a fake member that sends `answer` once, and returns its address. It simulates responses that a healthy member
+/// does not give.
 fn answering(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = listener.local_addr().unwrap().to_string();
@@ -880,7 +881,7 @@ fn a_refused_caller_exits_with_6() {
     shell.run(&["put", "k", "v", "--endpoints", &answering(unknown)]).exits(6);
 }
 
-/// The printed line does what the command would have done.
+/// The line that `--curl` prints has the same effect as the command.
 #[test]
 fn curl_lines_do_the_same() {
     if is_skipped_without("curl", "the lines that --curl prints") {
@@ -952,7 +953,7 @@ fn the_program_tells_about_itself() {
     assert!(help.text().contains("--cas") && help.text().contains("--curl"), "{}", help.text());
 }
 
-/// The same loads through each door; ranges and counts are what they say, or are counted as errors.
+/// Runs the same loads through each API. A range or count with a wrong result counts as an error.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn bench_goes_through_every_door() {
@@ -1036,7 +1037,7 @@ fn bench_reports_rates_latency_and_cost() {
         assert_eq!(told["gone_after_s"].is_number(), args.contains(&"--expire"), "{told}");
     }
     shell.run(&["bench", "lease", "-l", "100000", "-c", "1", "--expire", "1s"]).exits(7);
-    // What came before the run is compacted, and no part of it.
+    // Compact the earlier history: the replay must not depend on it.
     shell.run(&["put", "x", "y"]).ok();
     let newest = shell.run(&["get", "x", "-o", "json"]).ok().json()["mod_revision"].as_i64().unwrap();
     shell.run(&["compact", &newest.to_string()]).ok();

@@ -1,4 +1,4 @@
-//! Clusters of real processes: what survives the loss of a member, and what an operator does to them.
+//! Clusters of real processes: what survives the loss of a member, and the changes that an operator makes.
 
 use crate::support::eventually;
 use crate::support::members::{Cluster, NO_ANSWER, Outcome};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// Writers that note what became of each write, until they are told to stop.
+/// Background writers that record the outcome of each write until they are stopped.
 struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
@@ -18,7 +18,7 @@ struct Load {
 }
 
 impl Load {
-    /// One writer through each of these members.
+    /// Starts one writer for each member in `through`.
     fn start(cluster: &Cluster, through: &[usize], tag: &str) -> Self {
         let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let writers = through.iter().enumerate().map(|(at, &member)| {
@@ -64,7 +64,7 @@ impl Load {
     }
 }
 
-/// What was acknowledged is there, and what certainly did not happen is not.
+/// Checks that every acknowledged write exists, and that no write reported as not applied does.
 async fn holds(cluster: &Cluster, member: usize, writes: &[(String, Outcome, Duration)]) {
     let client = cluster.client(member);
     for (key, outcome, _) in writes {
@@ -107,7 +107,7 @@ async fn any_member_answers_everything_and_all_end_with_one_hash() {
         assert_eq!(cluster.client(member).answer("GET", &target, "").await.status(), StatusCode::OK);
     }
     cluster.one_hash(&[0, 1, 2]).await;
-    // Repeated with its key through another member, a write is not done again.
+    // A retry with the same idempotency key is not applied again, even through another member.
     let add = |member: usize| {
         let client = cluster.client(member);
         async move { client.add_once("/v1/counters/c?add=1", "one").await }
@@ -226,7 +226,7 @@ async fn a_leader_that_was_paused_serves_no_stale_linearizable_read() {
     while cluster.client(other).put("k", "new").await != Outcome::Done {
         assert!(began.elapsed() < LONG, "no new leader");
     }
-    // Reads are on their way before it wakes.
+    // Send the reads before the old leader resumes.
     let client = cluster.client(leader);
     let reads: Vec<_> = (0..20)
         .map(|_| {
@@ -255,7 +255,7 @@ async fn without_a_majority_the_leader_writes_nothing_and_says_so() {
     without_a_majority(0).await;
 }
 
-/// Only the member that many places behind the leader is left.
+/// Kills all members but one. The survivor is `behind` positions after the leader, so 0 is the leader itself.
 async fn without_a_majority(behind: usize) {
     let mut cluster = Cluster::start(3, &[]).await;
     assert_eq!(cluster.client(0).put("before", "v").await, Outcome::Done);
@@ -324,7 +324,7 @@ async fn one_member_grows_to_three_without_a_failed_write_and_shrinks_again() {
     let seen: Value = cluster.client(2).answer("GET", "/v1/cluster", "").await.json().await.unwrap();
     assert_eq!((&seen["quorum"], &seen["tolerates"], &seen["healthy"]), (&2.into(), &1.into(), &true.into()), "{seen}");
     cluster.one_hash(&[0, 1, 2]).await;
-    // The first member may go: the others have all.
+    // The cluster survives the loss of the first member, because the others have all the data.
     cluster.kill(0);
     holds(&cluster, 1, &writes).await;
     cluster.restart(0).await;
@@ -339,7 +339,7 @@ async fn one_member_grows_to_three_without_a_failed_write_and_shrinks_again() {
     assert!(why.contains("was removed from its cluster"), "{why}");
     let seen: Value = cluster.client(other).answer("GET", "/v1/cluster/members", "").await.json().await.unwrap();
     assert_eq!(seen["members"].as_array().unwrap().len(), 2, "{seen}");
-    // Of two, one that does not answer must not leave: the other could not go on.
+    // With one of two members down, the other cannot be removed: the cluster could not continue.
     let last = (leader + 2) % 3;
     cluster.kill(last);
     eventually("its silence is noticed", LONG, async || {
@@ -381,7 +381,7 @@ async fn a_newcomer_far_behind_is_brought_up_by_a_snapshot_and_replaces_a_lost_m
     assert_eq!((&seen["quorum"], &seen["healthy"]), (&2.into(), &true.into()), "{seen}");
     let rest: Vec<usize> = (0..4).filter(|member| *member != lost).collect();
     cluster.one_hash(&rest).await;
-    // With the newcomer the cluster again bears the loss of a member.
+    // With the new member, the cluster can again survive the loss of one member.
     cluster.kill(leader);
     assert_eq!(cluster.client(newcomer).put("after", "v").await, Outcome::Done);
     cluster.stop().await;
@@ -419,12 +419,12 @@ async fn strangers_at_the_peer_port_are_told_and_hurt_nobody() {
     assert_eq!(answer.status(), StatusCode::MISDIRECTED_REQUEST);
     assert!(answer.text().await.unwrap().contains("--listen-client"));
     assert!(cluster.log(0).contains("peer port"), "one line says what to correct");
-    // Garbage, and a gRPC frame that promises more than it may, close a connection and nothing else.
+    // Garbage, or a frame that declares an oversized length, closes only its own connection.
     for bytes in [&b"\x00\x01\x02garbage\r\n\r\n"[..], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff\xff\xff"] {
         cluster.send_raw(0, bytes).await;
     }
     assert_eq!(cluster.client(0).put("a", "v").await, Outcome::Done);
-    // A member of another cluster is refused by both.
+    // A member of another cluster is not allowed to join.
     let mut other = Cluster::start(1, &[]).await;
     let stranger = other.join_url(&cluster.peer_url(1)).await;
     assert!(stranger.is_err(), "a member of one cluster was taken into another");

@@ -83,14 +83,14 @@ async fn members_are_added_promoted_replaced_and_removed() {
     let absent = tenure(&cluster, &[0], &["member", "promote", "n2", "--wait", "60s"]);
     assert!(absent.code != 0 && absent.error.contains("cannot be reached"), "{} {}", absent.code, absent.error);
 
-    // It comes, and is the one that was announced.
+    // The announced member starts and joins.
     assert_eq!(cluster.join().await, 1);
     tenure(&cluster, &[0], &["member", "promote", "n2", "--wait", "30s"]).prints("n2 votes");
     assert_eq!(cluster.join().await, 2);
     tenure(&cluster, &[1], &["member", "promote", "n3"]).prints("n3 votes");
     assert_eq!(cluster.client(2).put("k", "v").await, Outcome::Done);
 
-    // The first goes, whoever leads; its process ends by itself and says why.
+    // Replace the first member, whether or not it leads. Its process exits by itself and logs why.
     assert_eq!(cluster.join().await, 3);
     let url = cluster.peer_url(3);
     let replaced = tenure(&cluster, &[1, 2], &["member", "replace", "n1", "n4", &url, "--wait", "30s"]);
@@ -109,7 +109,7 @@ async fn members_are_added_promoted_replaced_and_removed() {
     let table = tenure(&cluster, &rest, &["member", "ls"]).exits(0).out;
     assert_eq!(table.lines().count(), 3, "{table}");
     assert_eq!(cluster.client(rest[0]).get("k").await.as_deref(), Some("v"));
-    // Of two that vote, the silent one cannot be voted out by the other.
+    // With one of two voters down, the other cannot be removed.
     cluster.kill(rest[1]);
     let last = format!("n{}", rest[0] + 1);
     let lost = tenure(&cluster, &rest[..1], &["--timeout", "3s", "member", "remove", &last]);

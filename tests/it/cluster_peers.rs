@@ -1,4 +1,4 @@
-//! Members that do not belong together, cannot be reached, have moved, or are wanted by two operators at once.
+//! Peers that belong to another cluster, are unreachable or have moved, and concurrent membership changes.
 
 use crate::support::eventually;
 use crate::support::members::{Client, Cluster, Outcome};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 const LONG: Duration = Duration::from_secs(60);
-/// Peers are tried many times in this.
+/// Long enough for many attempts to reach a peer.
 const A_WHILE: Duration = Duration::from_secs(3);
 
 async fn problem(client: &Client, method: &str, target: &str) -> (StatusCode, Value) {
@@ -30,7 +30,7 @@ fn lines<'a>(log: &'a str, with: &str) -> Vec<&'a str> {
 async fn peers_that_do_not_belong_here_are_refused_with_one_line_that_says_what_to_correct() {
     let (mut here, mut there) = tokio::join!(Cluster::start(1, &[]), Cluster::start(1, &[]));
     let client = there.client(0);
-    // Registered with the address of another cluster's member, and with a client's port.
+    // Register one member at the address of another cluster's member, and one at a client port.
     added(&client, "foreign", &here.peer_url(0)).await;
     added(&client, "misdirected", &format!("http://{}", here.client_address(0))).await;
     let said = async |cluster: &Cluster, text: &str| {
@@ -39,7 +39,7 @@ async fn peers_that_do_not_belong_here_are_refused_with_one_line_that_says_what_
     said(&there, "cluster id differs").await;
     said(&there, "is one of the addresses a client port").await;
     said(&here, "a member was refused at the peer port: cluster id differs").await;
-    // A browser, or a client with the wrong port, again and again.
+    // Simulate a browser or a misconfigured client that keeps calling the peer port.
     let http = reqwest::Client::new();
     for _ in 0..20 {
         let answer = http.get(format!("{}/v1/kv/a", here.peer_url(0))).send().await.unwrap();
@@ -107,7 +107,7 @@ async fn a_member_that_comes_back_at_other_addresses_is_found_there() {
         })
         .await;
     }
-    // It counts again: with it, the cluster bears the loss of another.
+    // The moved member counts towards the quorum again, so the cluster survives the loss of another.
     cluster.kill(other);
     assert_eq!(cluster.client(moved).put("after", "v").await, Outcome::Done);
     cluster.stop().await;

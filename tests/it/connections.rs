@@ -1,5 +1,5 @@
-//! More connections than there are places, and fewer files than connections: the store goes on, what works stays, and
-//! health checks get through.
+//! More connections than the connection limit and the open file limit allow. The store keeps running, active
+//! connections stay open, and health checks get through.
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
@@ -11,11 +11,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 const SOON: Duration = Duration::from_secs(30);
-/// Of these the store keeps half, and 112 clients of one address may work at a time.
+/// The store reserves half of these files, and one address may have 112 active connections.
 const FEW_FILES: &str = "ulimit -n 256; exec";
 const WATCH: &[u8] = b"GET /v1/watch?prefix=seen/ HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
-/// The status of what is answered to a request for a stream that does not end.
+/// Opens a watch and returns the response status, without waiting for the stream to end.
 async fn watch(stream: &mut TcpStream) -> u16 {
     stream.write_all(WATCH).await.unwrap();
     let mut head = [0; 12];

@@ -1,8 +1,8 @@
-//! openapi.yaml as a judge: finds the operation an answer belongs to and says whether status,
-//! headers, content type and body are what the document promises.
+//! Validates responses against openapi.yaml: finds a response's operation, and checks that its status, headers, content
+//! type and body match the document.
 //!
-//! Strict on purpose: an undocumented status, header or content type is an error. It knows nothing of
-//! the server's code.
+//! It is strict on purpose: an undocumented status, header or content type is an error. It knows nothing about the
+//! server's code.
 
 use jsonschema::{Draft, Validator};
 use parking_lot::Mutex;
@@ -10,11 +10,11 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-/// Headers of HTTP itself, which the document does not speak of.
+/// Standard HTTP headers, which the document does not list.
 const OF_HTTP: &[&str] = &["content-type", "content-length", "date", "connection", "transfer-encoding", "vary"];
 const METHODS: &[&str] = &["get", "head", "put", "patch", "post", "delete", "options", "trace"];
 
-/// Read once for all tests.
+/// The document, parsed once for all tests.
 pub(crate) static CONTRACT: LazyLock<Contract> = LazyLock::new(|| Contract::read(include_str!("../../openapi.yaml")));
 
 #[derive(Debug)]
@@ -28,17 +28,17 @@ pub(crate) struct Contract {
 #[derive(Debug)]
 pub(crate) struct Operation {
     pub(crate) id: String,
-    /// Upper case.
+    /// The HTTP method, in upper case.
     pub(crate) method: String,
     pub(crate) path: String,
     pub(crate) curl: Vec<String>,
-    /// `$ref`s of the operation's own levels are resolved.
+    /// The parameters of the path and of the operation, with their top-level `$ref`s resolved.
     pub(crate) parameters: Vec<Value>,
     pub(crate) request: BTreeMap<String, Value>,
     pub(crate) responses: BTreeMap<u16, Value>,
 }
 
-/// What a server said.
+/// An HTTP response from the server.
 #[derive(Debug, Clone)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -51,7 +51,7 @@ impl Answer {
         self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// The content type without its parameters.
+    /// Returns the content type without its parameters.
     pub(crate) fn media_type(&self) -> Option<&str> {
         Some(self.header("content-type")?.split(';').next()?.trim())
     }
@@ -108,7 +108,7 @@ impl Contract {
         }
     }
 
-    /// The target of a `$ref`, or the value itself.
+    /// Returns the target of a `$ref`, or else the value itself.
     pub(crate) fn resolve<'a>(&'a self, value: &'a Value) -> &'a Value {
         match value.get("$ref").and_then(Value::as_str) {
             Some(target) if value.as_object().is_some_and(|members| members.len() == 1) => {
@@ -159,7 +159,7 @@ impl Contract {
         self.operations.iter().find(|operation| operation.id == id).unwrap_or_else(|| panic!("no operation {id}"))
     }
 
-    /// Everything that the document and the answer disagree about.
+    /// Returns every mismatch between the response and the document.
     pub(crate) fn judge(&self, operation: &Operation, answer: &Answer) -> Vec<String> {
         let Some(response) = operation.responses.get(&answer.status) else {
             return vec![format!("status {} is not documented", answer.status)];
@@ -167,7 +167,7 @@ impl Contract {
         self.judge_response(response, answer, operation.method == "HEAD")
     }
 
-    /// As `judge`, against one of `components.responses`.
+    /// Like `judge`, but checks against a given response definition, such as one of `components.responses`.
     pub(crate) fn judge_response(&self, response: &Value, answer: &Answer, head: bool) -> Vec<String> {
         let mut wrong = self.judge_headers(response, answer);
         wrong.extend(self.judge_body(response, answer, head));
@@ -186,7 +186,7 @@ impl Contract {
                 Some(value) => {
                     let instance = value.parse::<i64>().map_or_else(|_| json!(value), |number| json!(number));
                     let validator = self.validator(&header["schema"]);
-                    // A header is text: what looks like a number may be meant as text.
+                    // Header values are text, so one that looks like a number may be meant as a string.
                     if !validator.is_valid(&instance) && !validator.is_valid(&json!(value)) {
                         wrong.push(format!("header {name}: {value:?} does not fit"));
                     }

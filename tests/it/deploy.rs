@@ -1,11 +1,11 @@
-//! `deploy/` against the binary: names, ports, probes and settings that it tells of must exist.
+//! Checks `deploy/` against the binary: every name, port, probe and setting that it mentions must exist.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
 
 const COMPOSE: &str = include_str!("../../deploy/compose.yaml");
-/// Made from the Helm chart, which CI checks.
+/// The manifest generated from the Helm chart. CI checks that.
 const KUBERNETES: &str = include_str!("../../deploy/kubernetes/tenure.yaml");
 
 fn documents(text: &str) -> Vec<Value> {
@@ -13,7 +13,7 @@ fn documents(text: &str) -> Vec<Value> {
     text.split("---\n").filter(|part| part.contains("kind: ") || part.contains("services:")).map(parse).collect()
 }
 
-/// The one object of this kind.
+/// Returns the manifest's object of this kind.
 fn kubernetes(kind: &str) -> Value {
     documents(KUBERNETES).into_iter().find(|object| object["kind"] == kind).unwrap_or_else(|| panic!("no {kind}"))
 }
@@ -26,7 +26,7 @@ fn run(arguments: &[&str], environment: &[(String, String)]) -> (bool, String) {
     (output.status.success(), text)
 }
 
-/// The settings that these variables make; all of them must be known to the server.
+/// Returns the settings that these variables produce, and checks that the server knows every variable.
 fn settings(environment: &[(String, String)]) -> Value {
     let (fine, said) = run(&["config", "show", "-o", "json"], environment);
     assert!(fine, "{environment:?}: {said}");

@@ -1,4 +1,4 @@
-//! `tenure dev`: the prompt, and that nothing is left behind.
+//! Tests the prompt of `tenure dev`, and that the command leaves nothing behind.
 
 use crate::support::{eventually, provide_tls};
 use reqwest::StatusCode;
@@ -10,9 +10,9 @@ use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// The first port of a cluster. Each of three members takes three ports, 100 above those of the one before.
+/// Returns the base port for a cluster. Each of the three members takes three ports, 100 above the previous member's.
 ///
-/// This process listens on the port below until it ends, so that no other test run picks the same ones.
+/// This process listens on the port below the base until it exits, so that no other test run picks the same ports.
 fn reserve_base() -> u16 {
     let is_free = |port: u16| TcpStream::connect(("127.0.0.1", port)).is_err();
     let fits = |base: &u16| (0..3).all(|n| (0..3).all(|more| is_free(base + 100 * n + more)));
@@ -139,7 +139,7 @@ async fn members_end_with_their_prompt_when_it_is_killed() {
     let mut line = String::new();
     said.read_line(&mut line).unwrap();
     let dir = line.split(" in ").nth(1).and_then(|rest| rest.split(" (").next()).unwrap().to_owned();
-    // Also one that stands still, and so could do nothing about it.
+    // A paused member must end too, although it cannot react by itself.
     dev.order("pause 2");
     dev.order("leader");
     said.read_line(&mut String::new()).unwrap();

@@ -1,5 +1,5 @@
-//! The etcd door over its JSON gateway, which calls the gRPC services in process: what it answers, and its
-//! JSON as it is on the wire. `scripts/etcd-clients.sh` drives gRPC itself with etcd's own client.
+//! The etcd API through its JSON gateway, which calls the gRPC services in process. Covers the responses and their JSON
+//! encoding. `scripts/etcd-clients.sh` tests gRPC itself with etcd's own client.
 
 use crate::support::Node;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ async fn json(node: &Node, path: &str, body: &'static str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// The code and the text, by which etcd's clients tell errors apart.
+/// Expects an error, and returns its code and message. etcd's clients distinguish errors by these.
 async fn error(node: &Node, path: &str, body: &'static str) -> (i64, String) {
     let (status, text) = post(node, path, body).await;
     assert_ne!(status, 200, "{path} {body}: {text}");
@@ -21,7 +21,7 @@ async fn error(node: &Node, path: &str, body: &'static str) -> (i64, String) {
     (error["code"].as_i64().unwrap(), error["message"].as_str().unwrap().to_owned())
 }
 
-/// So many lines of a streaming call.
+/// Makes a streaming call and reads at least `count` lines.
 async fn lines(node: &Node, path: &str, body: &'static str, count: usize) -> Vec<Value> {
     let mut answer = reqwest::Client::new().post(format!("{}{path}", node.url())).body(body).send().await.unwrap();
     let mut text = String::new();
@@ -112,7 +112,7 @@ async fn leases_are_raised_to_two_seconds_and_take_their_keys_with_them() {
 #[tokio::test]
 async fn locks_of_etcds_clients_and_of_rest_exclude_each_other() {
     let node = Node::start().await;
-    // _tenure/locks/deploy
+    // The name is `_tenure/locks/deploy` in base64.
     let name = r#"{"name":"X3RlbnVyZS9sb2Nrcy9kZXBsb3k="}"#;
     let held = json(&node, "/v3/lock/lock", name).await;
     assert!(held["key"].as_str().unwrap().starts_with("X3RlbnVyZS9sb2Nrcy9kZXBsb3kv"), "{held}");
@@ -157,7 +157,7 @@ async fn the_gateways_json_is_protobufs() {
     {
         assert_eq!(post(&node, "/v3/kv/range", bad).await.0, 400, "{bad:?}");
     }
-    // Without padding, in the alphabet for URLs, or nothing at all.
+    // Unpadded base64, URL-safe base64 and an empty body are all accepted.
     for fine in [r#"{"key":"Zg"}"#, r#"{"key":"_-8="}"#] {
         assert_eq!(post(&node, "/v3/kv/range", fine).await.0, 200, "{fine:?}");
     }

@@ -1,7 +1,7 @@
-//! Watch bugs that etcd had, by their numbers there, from end to end on three real processes. Each is also a test of
-//! the part that could have it: `watch::tests::etcd_bugs` (#15220, #15271, #17247, #17529, #18089, #20221),
-//! `machine::tests` (#17247, #17780, #18667, #19179), `watch` here (#17780), and `chaos::etcd_issues` for what is no
-//! matter of watches (#13766, #14370, #14685, #18055, #20271, #20418).
+//! End-to-end tests on three real processes for watch bugs that etcd had, named by their etcd issue numbers. Each bug
+//! also has a test in the component that could have it: `watch::tests::etcd_bugs` (#15220, #15271, #17247, #17529,
+//! #18089, #20221), `machine::tests` (#17247, #17780, #18667, #19179), `watch` here (#17780), and `chaos::etcd_issues`
+//! for bugs that do not involve watches (#13766, #14370, #14685, #18055, #20271, #20418).
 
 use crate::support::eventually;
 use crate::support::members::{Client, Cluster, Outcome};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(90);
 
-/// Lines of one stream.
+/// Reads one watch stream line by line.
 struct Lines {
     response: reqwest::Response,
     buffer: Vec<u8>,
@@ -25,7 +25,7 @@ impl Lines {
         Self { response, buffer: Vec::new(), ready: VecDeque::new() }
     }
 
-    /// `None` if nothing comes within `patience`.
+    /// Returns the next line, or `None` if nothing arrives within `patience`.
     async fn next(&mut self, patience: Duration) -> Option<Value> {
         while self.ready.is_empty() {
             let chunk = tokio::time::timeout(patience, self.response.chunk()).await.ok()?;
@@ -52,7 +52,7 @@ async fn put(client: &Client, key: &str, value: &str) -> i64 {
     answer["revision"].as_i64().unwrap_or_else(|| panic!("{answer}"))
 }
 
-/// A watch on a member that was cut off, and brought up to date by a snapshot, went back in time.
+/// In etcd, a watch went back in time on a member that was partitioned and then caught up from a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_was() {
@@ -75,7 +75,7 @@ async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_
     let before = installs(&cluster.log(behind));
     cluster.links().heal();
     cluster.ready(&[0, 1, 2]).await;
-    // One that begins on the member only now must tell the same.
+    // A watch opened on the member only now must deliver the same events.
     let mut new = Lines::open(&reader, &format!("prefix=w/&after={first}")).await;
     written.push(put(&writer, "w/last", "x").await);
     for stream in [&mut old, &mut new] {
@@ -97,7 +97,7 @@ async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_
     cluster.stop().await;
 }
 
-/// A watch on a future revision was told of old events, or that it had progressed: also on a member that lags.
+/// In etcd, a watch on a future revision received old events or progress notifications. One member lags here.
 #[tokio::test(flavor = "multi_thread")]
 async fn issues_15220_and_20221_a_watch_in_the_future_is_silent_until_then_on_every_member() {
     let mut cluster = Cluster::linked(3, &[]).await;
@@ -116,7 +116,7 @@ async fn issues_15220_and_20221_a_watch_in_the_future_is_silent_until_then_on_ev
     }
     for (member, stream) in streams.iter_mut().enumerate() {
         let told = stream.next(Duration::from_millis(300)).await;
-        // Where it is reached, that may be said.
+        // A member that has reached the start revision may send a bookmark for it.
         let fine = told.as_ref().is_none_or(|line| line["type"] == "bookmark" && revision(line) == start);
         assert!(fine && (member != behind || told.is_none()), "member {member}: {told:?}");
     }

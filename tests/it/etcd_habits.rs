@@ -1,5 +1,5 @@
-//! What etcd's clients and launchers are used to: thousands of streams on a connection, compressed messages, several
-//! addresses, and the names of metrics.
+//! Behaviour that etcd's clients and launchers rely on: thousands of streams on one connection, compressed messages,
+//! several listen addresses, and metric names.
 
 use crate::support::grpc::{Etcd, etcd};
 use crate::support::ports::free_port;

@@ -1,4 +1,4 @@
-//! Bad input to etcd's door over gRPC: the right status, bounded memory, and nobody else disturbed.
+//! Bad input to etcd's gRPC API must get the right status, use bounded memory, and not affect other clients.
 
 use crate::support::grpc::{Etcd, bytes, etcd, get_op, listing, put_op, said, watching};
 use crate::support::{Node, resident_bytes};
@@ -20,7 +20,7 @@ async fn started() -> (Node, Etcd) {
     (node, etcd)
 }
 
-/// A connection without a gRPC library, for what that would not send.
+/// Opens a raw HTTP/2 connection, for requests that a gRPC library would not send.
 async fn raw(node: &Node) -> SendRequest<Full<Bytes>> {
     let stream = TcpStream::connect(node.address()).await.unwrap();
     let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
@@ -37,7 +37,7 @@ fn call(path: &str, body: Bytes) -> Request<Full<Bytes>> {
         .unwrap()
 }
 
-/// A message in its frame; `claimed` is the length that the frame tells.
+/// Wraps a message in a gRPC frame whose header declares the length `claimed`.
 fn frame(message: &[u8], claimed: usize) -> Bytes {
     let mut frame = BytesMut::new();
     frame.put_u8(0);
@@ -46,7 +46,7 @@ fn frame(message: &[u8], claimed: usize) -> Bytes {
     frame.freeze()
 }
 
-/// The status of the call: from the head, or from the trailers.
+/// Sends a call and returns its gRPC status, from the headers or the trailers.
 async fn status(sender: &mut SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> i32 {
     let answered = async {
         let answer = sender.send_request(request).await.unwrap();
@@ -96,7 +96,7 @@ async fn unset_members_of_a_choice_are_refused_or_mean_nothing() {
     let txn = etcd::TxnRequest { compare: vec![compare], success: vec![put_op("a", "1", 0)], ..Default::default() };
     assert!(etcd.txn(txn).await.unwrap().succeeded, "a revision that is not given is zero");
     let mut sender = raw(&_node).await;
-    // A watch request with nothing in it, and the stream's end.
+    // Send an empty watch request, then end the stream.
     let ended = sender.send_request(call("/etcdserverpb.Watch/Watch", frame(&[], 0))).await.unwrap();
     assert_eq!(ended.status(), 200);
 }
@@ -133,22 +133,22 @@ async fn broken_frames_and_messages_end_their_call_only() {
     let bomb = [0xff; 4 << 10];
     let range = "/etcdserverpb.KV/Range";
     let (invalid, unimplemented, unknown, exhausted) = (3, 12, 2, 8);
-    // A number that never ends; a length beyond the message; a tag that is none.
+    // An unterminated varint, a length past the end of the message, and invalid tags.
     for message in [&bomb[..], &[0x0a, 0xff, 0xff, 0xff, 0xff, 0x07], &[0x00], &[0x0f]] {
         let answer = status(&mut sender, call(range, frame(message, message.len()))).await;
         assert!([invalid, unknown, 13].contains(&answer), "{answer} for {:?}", &message[..message.len().min(8)]);
     }
-    // A frame that announces 4 GiB, or more than it has.
+    // Frames that declare 4 GB, or more bytes than they contain.
     let answer = status(&mut sender, call(range, frame(b"", 4_000_000_000))).await;
     assert!([exhausted, 11].contains(&answer), "{answer}");
     let answer = status(&mut sender, call(range, frame(b"abc", 100))).await;
     assert!([invalid, unknown, 13].contains(&answer), "{answer}");
-    // Compressed, which was not agreed on.
+    // A compressed frame, although compression was not negotiated.
     let mut compressed = frame(b"", 0).to_vec();
     compressed[0] = 1;
     let answer = status(&mut sender, call(range, compressed.into())).await;
     assert!([invalid, unimplemented, 13].contains(&answer), "{answer}");
-    // Nested deeper than anybody means.
+    // Transactions nested 200 levels deep.
     let mut nested = Vec::new();
     for _ in 0..200 {
         let mut outer = vec![0x22];
@@ -211,7 +211,7 @@ async fn ten_thousand_watches_on_one_stream() {
     let mut watch = etcd.watch().await;
     for n in 0..10_000 {
         watch.create(watching(&format!("/{n}/"), 0)).await;
-        // What is not read holds up only the one who does not read.
+        // Read the responses as they come: a client that does not read blocks itself.
         if n % 16 == 15 {
             for _ in 0..16 {
                 assert!(watch.next().await.unwrap().created);
@@ -241,7 +241,7 @@ async fn rapid_resets_and_floods_of_headers_disturb_nobody() {
         let mut sender = raw(&node).await;
         for _ in 0..500 {
             let answer = sender.send_request(call("/etcdserverpb.KV/Range", frame(&[0x0a, 1, b'a'], 3)));
-            // Polled once, so that it is sent, and then dropped: a reset.
+            // Poll once so that the request is sent, then drop it, which resets the stream.
             if tokio::time::timeout(Duration::ZERO, answer).await.is_ok_and(|answer| answer.is_err()) {
                 break;
             }
@@ -293,7 +293,7 @@ async fn health_and_reflection_answer() {
     let unknown = b"\x0a\x03abc";
     assert_eq!(status(&mut sender, call(health, frame(unknown, unknown.len()))).await, 5);
     for version in ["v1", "v1alpha"] {
-        // list_services = 7
+        // The request sets `list_services`, which is field 7.
         let path = format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
         let answer = sender.send_request(call(&path, frame(b"\x3a\x00", 2))).await.unwrap();
         let body = answer.into_body().collect().await.unwrap().to_bytes();

@@ -1,5 +1,5 @@
-//! `tenure import --from-etcd`: a Tenure member stands for the etcd, which it speaks as; with a real etcd where
-//! one is installed.
+//! Tests `tenure import --from-etcd`. A Tenure member plays the source, since it speaks etcd's API. Some tests use a
+//! real etcd if one is installed.
 
 mod accounts;
 mod compaction;
@@ -18,7 +18,7 @@ use tokio::process::{Child, ChildStderr, Command};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A running import, and what it says on stderr.
+/// A running import and its stderr.
 struct Import {
     child: Child,
     said: Lines<BufReader<ChildStderr>>,
@@ -68,7 +68,7 @@ impl Import {
         let id = i32::try_from(self.child.id().unwrap()).unwrap();
         kill_process(Pid::from_raw(id).unwrap(), Signal::TERM).unwrap();
         self.says("cutting over").await;
-        // The pipe is read to its end.
+        // Drain the pipe.
         while let Ok(Some(_)) = self.said.next_line().await {}
         let output = tokio::time::timeout(PATIENCE, self.child.wait_with_output()).await.unwrap().unwrap();
         assert_eq!(output.status.code(), Some(0));
@@ -172,7 +172,7 @@ async fn a_member_that_restarts_meanwhile_is_waited_for_and_compaction_starts_ag
     fill(&from).await;
     let mut import = Import::start(&source.url(), &target.url());
     import.says("synced at revision").await;
-    // It hears nothing while this happens, and then what came between is gone.
+    // The target is paused during these changes, and must catch up afterwards.
     target.pause();
     for n in 0..50 {
         from.put("busy", &n.to_string()).await;
@@ -207,7 +207,7 @@ async fn bad_sources_are_named() {
     assert!(code == 2 && err.contains("expected http://HOST:PORT"), "{code} {err}");
     let (code, _, err) = ended("http://127.0.0.1:1", &target.url(), &["--on-conflict", "fail"]).await;
     assert!(code == 2 && err.contains("cannot be used with"), "{code} {err}");
-    // A web server that knows nothing of gRPC.
+    // A web server that does not speak gRPC.
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let web = format!("http://{}", listener.local_addr().unwrap());
     let serving = tokio::spawn(async move {
@@ -238,7 +238,8 @@ async fn a_real_etcd_is_copied_and_followed() {
     assert_eq!(content(&to).await, content(&from).await);
 }
 
-/// A process that ends with its handle, its data, and where it listens. Reports a skip if etcd is not installed.
+/// Starts a real etcd and returns its process (killed on drop), data directory and address. Reports a skip if etcd is
+/// not installed.
 async fn real_etcd() -> Option<(Child, Data, String)> {
     if is_skipped_without("etcd", "import from a real etcd") {
         return None;

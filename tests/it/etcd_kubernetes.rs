@@ -1,4 +1,5 @@
-//! What a Kubernetes apiserver needs of its store, call by call, over gRPC; at the end its pattern of traffic.
+//! The gRPC calls that a Kubernetes apiserver needs from its store, one by one, followed by its overall traffic
+//! pattern.
 
 use crate::support::Node;
 use crate::support::grpc::{
@@ -53,7 +54,7 @@ async fn list_pages_are_pinned_and_tell_the_exact_count_that_is_left() {
         keys.extend(answer.kvs.iter().map(|kv| kv.key.clone()));
         if page == 0 {
             request.revision = revision(&answer.header);
-            // What comes later is in no page.
+            // A key written after the first page must not appear in any page.
             etcd.put("/registry/pods/0011x", "new").await;
         }
         let mut next = answer.kvs.last().unwrap().key.to_vec();
@@ -121,7 +122,7 @@ async fn range_stream_refuses_what_etcd_does_not_stream_so_that_clients_fall_bac
         assert_eq!(status.code(), Code::Unimplemented);
     }
     fill(&etcd, "/registry/", 3).await;
-    // A target without an order asks for none, and an ascending order of keys is the one there is.
+    // Both are accepted: a sort target without an order means no sorting, and ascending by key is the natural order.
     for fine in [(0, 3), (1, 0)] {
         let request = etcd::RangeRequest { sort_order: fine.0, sort_target: fine.1, ..listing("/registry/") };
         let answer = etcd.kv().range_stream(request).await.unwrap().into_inner().message().await.unwrap().unwrap();
@@ -158,7 +159,8 @@ async fn create_update_and_delete_are_guarded_by_the_mod_revision() {
     assert!(recreated.succeeded, "revision 0 with an Else, too");
 }
 
-/// If nobody else has compacted since version `seen`, notes the revision and compacts; answers what is known now.
+/// Acts like the apiserver's compactor: if `compact_rev_key` is still at version `seen`, records the revision and
+/// compacts. Returns whether it won, and the key's current version.
 async fn compactor(etcd: &Etcd, seen: i64, revision: i64) -> (bool, i64) {
     use etcd::compare::{CompareResult, CompareTarget, TargetUnion};
     let compare = etcd::Compare {
@@ -318,21 +320,21 @@ async fn status_has_a_version_that_switches_consistent_reads_on_and_a_size() {
 
 type Objects = BTreeMap<bytes::Bytes, i64>;
 
-/// What an apiserver's cache holds, made of its list and its watch alone.
+/// An apiserver's cache, built only from one list and its watch.
 struct Cache {
     watch: Watch,
     listed: Objects,
-    /// Revision and key of each event, and whether it deleted.
+    /// The revision and key of each event, and whether it is a delete.
     log: Vec<(i64, bytes::Bytes, bool)>,
     seen: i64,
 }
 
 impl Cache {
-    /// Takes what is said until progress is known up to this revision.
+    /// Processes watch responses until progress has reached `at_least`.
     async fn wait(&mut self, at_least: i64) {
         while self.seen < at_least {
             self.watch.ask_progress().await;
-            // Every 100 ms, as an apiserver asks.
+            // An apiserver requests progress every 100 ms.
             let until = Instant::now() + Duration::from_millis(100);
             while Instant::now() < until && self.seen < at_least {
                 let left = until.saturating_duration_since(Instant::now());
@@ -380,7 +382,7 @@ async fn an_apiservers_pattern_of_traffic() {
     apiserver(&etcd, Load { pods: 200, kinds: 99, writes: short_or_long(30, 250) }).await;
 }
 
-/// Each in a namespace of its own by host name, with the same keys, and compaction as each likes.
+/// Each apiserver selects its own namespace by host name. All use the same keys, and each compacts independently.
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn fifty_apiservers_on_three_members_see_nothing_of_each_other() {
@@ -395,7 +397,7 @@ async fn fifty_apiservers_on_three_members_see_nothing_of_each_other() {
         let address = cluster.client_address(n % 3);
         async move {
             let etcd = Etcd::named(&address, &format!("team-{n}.etcd.test")).await;
-            // Others have other revisions and other objects under the same names.
+            // Each namespace gets different revisions and objects under the same key names.
             apiserver(&etcd, Load { pods: 5 + n, kinds: 9, writes: 10 + n }).await;
         }
     });
@@ -408,7 +410,7 @@ async fn fifty_apiservers_on_three_members_see_nothing_of_each_other() {
 #[derive(Debug, Clone, Copy)]
 struct Load {
     pods: usize,
-    /// Of which nothing is there, but they are watched.
+    /// The number of resource kinds that are watched but have no objects.
     kinds: usize,
     writes: usize,
 }
@@ -423,7 +425,7 @@ async fn apiserver(etcd: &Etcd, Load { pods, kinds, writes }: Load) {
         log: Vec::new(),
         seen: from - 1,
     };
-    // Many watches on one stream, of which one sees the objects.
+    // Open many watches on one stream. Only the first one sees any objects.
     cache.watch.create(watching("/registry/pods/", from)).await;
     for n in 0..kinds {
         cache.watch.create(watching(&format!("/registry/kind{n}/"), from)).await;
@@ -444,7 +446,7 @@ async fn apiserver(etcd: &Etcd, Load { pods, kinds, writes }: Load) {
                 let read = etcd.range(read).await.unwrap();
                 let at = read.kvs.first().map_or(0, |kv| kv.mod_revision);
                 let write = if n % 10 == 0 && at != 0 { delete_op(&pod) } else { put_op(&pod, "new", 0) };
-                // Another may have been quicker: then the answer has the object as it is.
+                // If another writer was faster, the response holds the current object.
                 let answer = etcd.txn(guarded(&pod, at, write, Some(get_op(&pod)))).await.unwrap();
                 assert!(answer.succeeded || answer.responses.len() == 1);
             }
@@ -453,7 +455,7 @@ async fn apiserver(etcd: &Etcd, Load { pods, kinds, writes }: Load) {
     let writers: Vec<_> = writers.collect();
     let mut version = compactor(etcd, 0, 0).await.1;
     for round in 0..5 {
-        // A consistent list from the cache: as of now, once progress says so.
+        // Simulate a consistent list from the cache: get the current revision, and wait for progress to reach it.
         let (key, _) = prefix("/registry/pods/");
         let now = revision(&etcd.range(etcd::RangeRequest { key, ..Default::default() }).await.unwrap().header);
         cache.wait(now).await;

@@ -1,6 +1,6 @@
-//! Many watches of every form on a few gRPC streams of one member, held against one record of all that was
-//! written: while readers stall, values fill the queues, watches come and go, and clients ask how far they are.
-//! `TENURE_WATCHES_SEED` repeats the choices of an earlier run.
+//! Checks many watches of every form, on a few gRPC streams of one member, against one record of all writes. Meanwhile
+//! readers stall, large values fill the queues, watches are created and cancelled, and clients request progress.
+//! `TENURE_WATCHES_SEED` repeats the random choices of an earlier run.
 
 use crate::support::Node;
 use crate::support::grpc::{Etcd, delete_op, etcd, mvccpb, prefix, put_op, revision};
@@ -18,23 +18,23 @@ use std::time::Duration;
 const STREAMS: u64 = 8;
 const WATCHES: usize = 40;
 const WRITERS: usize = 4;
-/// Of each writer; nobody else writes them.
+/// The number of keys per writer. No two writers share a key.
 const KEYS: usize = 6;
 
-/// What a revision changed, in the order of its operations: the keys, and the value that was put.
+/// The changes of one revision, in operation order: each key with its new value, or `None` for a delete.
 type Changes = Vec<(Bytes, Option<String>)>;
 
 #[derive(Debug, Default)]
 struct Record(Mutex<BTreeMap<i64, Changes>>);
 
-/// A value as it is kept here: its number, and its size.
+/// Shortens a value to its sequence number and size, which is all that the test stores.
 fn brief(value: &[u8]) -> String {
     let number = value.split(|byte| *byte == b'/').next().unwrap_or_default();
     format!("{}/{}", String::from_utf8_lossy(number), value.len())
 }
 
 impl Record {
-    /// What a watch is told after `from` and up to `upto`.
+    /// Returns the events that a watch should receive, from its start revision up to `upto`.
     fn told(&self, watch: &Watched, upto: i64) -> Vec<Told> {
         let record = self.0.lock().unwrap();
         let mut state = BTreeMap::new();
@@ -71,12 +71,12 @@ struct Watched {
     puts: bool,
     deletes: bool,
     prev: bool,
-    /// The first revision that it is told of.
+    /// The first revision that the watch receives.
     from: i64,
     told: Vec<Told>,
-    /// The last answer told a part of what there was.
+    /// Whether the last response was a fragment.
     fragment: bool,
-    /// Everything up to here was told, the member said.
+    /// The revision of the latest progress notification.
     progress: i64,
 }
 
@@ -108,7 +108,7 @@ impl Watched {
         self.fragment = answer.fragment;
     }
 
-    /// What it was told is what it is to be told, up to this revision.
+    /// Checks that the watch received exactly the expected events up to `upto`.
     fn judge(&self, record: &Record, upto: i64) {
         let due = record.told(self, upto);
         let wrong = self.told.iter().zip(&due).find(|(told, due)| told != due);
@@ -121,7 +121,7 @@ fn key(writer: usize, key: usize) -> String {
     format!("w{writer}/{key}")
 }
 
-/// Writes keys of its own, so that it knows what each of its writes changes.
+/// Writes only its own keys, so that it knows what each write changes.
 async fn writer(etcd: Etcd, at: usize, mut rng: StdRng, shared: Arc<Shared>) {
     let mut there = [false; KEYS];
     for number in 0..short_or_long(60_usize, 500) {
@@ -132,7 +132,7 @@ async fn writer(etcd: Etcd, at: usize, mut rng: StdRng, shared: Arc<Shared>) {
             let name = key(at, at_key);
             let delete = there[at_key] && rng.random_bool(0.3);
             there[at_key] = !delete;
-            // Some fill a stream's queue.
+            // Some values are large enough to fill a stream's queue.
             let size = if rng.random_bool(0.03) { rng.random_range(1..40_000) } else { 10 };
             let value = format!("{number}/{}", "v".repeat(size));
             ops.push(if delete { delete_op(&name) } else { put_op(&name, &value, 0) });
@@ -143,7 +143,7 @@ async fn writer(etcd: Etcd, at: usize, mut rng: StdRng, shared: Arc<Shared>) {
         shared.record.0.lock().unwrap().insert(at_revision, changes);
         shared.newest.fetch_max(at_revision, Ordering::SeqCst);
         if number % 50 == 0 {
-            // Time to catch up for those who did not stall.
+            // Give the readers that have not stalled time to catch up.
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
@@ -164,7 +164,7 @@ fn chosen(rng: &mut StdRng, watch_id: i64, newest: i64) -> etcd::WatchCreateRequ
     etcd::WatchCreateRequest {
         key,
         range_end,
-        // From the beginning, from a little ahead, or from now on.
+        // Start at the beginning, slightly in the future, or now.
         start_revision: match rng.random_range(0..5) {
             0 => 1,
             1 => newest + rng.random_range(1..50),
@@ -178,7 +178,6 @@ fn chosen(rng: &mut StdRng, watch_id: i64, newest: i64) -> etcd::WatchCreateRequ
     }
 }
 
-/// What readers and writers share.
 #[derive(Debug, Default)]
 struct Shared {
     record: Record,
@@ -186,8 +185,8 @@ struct Shared {
     over: AtomicBool,
 }
 
-/// Opens and ends watches on one stream, and stalls now and then. Answers how many events it was
-/// told, and how often where all its watches are.
+/// Creates and cancels watches on one stream, and stalls now and then. Returns the number of events and of stream-wide
+/// progress notifications that it received.
 async fn reader(etcd: Etcd, mut rng: StdRng, shared: Arc<Shared>) -> (usize, usize) {
     let mut stream = etcd.watch().await;
     let mut asked: BTreeMap<i64, etcd::WatchCreateRequest> = BTreeMap::new();
@@ -210,7 +209,7 @@ async fn reader(etcd: Etcd, mut rng: StdRng, shared: Arc<Shared>) -> (usize, usi
         if rng.random_bool(0.001) {
             tokio::time::sleep(Duration::from_millis(rng.random_range(1..1000))).await;
         }
-        // All may have been told.
+        // There may be nothing left to receive.
         let Ok(answer) = tokio::time::timeout(Duration::from_millis(200), stream.next()).await else { continue };
         hear(answer.unwrap(), &mut asked, &mut open, &mut canceled, &mut progress);
     }
@@ -220,11 +219,11 @@ async fn reader(etcd: Etcd, mut rng: StdRng, shared: Arc<Shared>) -> (usize, usi
     let end = shared.newest.load(Ordering::SeqCst);
     let due: BTreeMap<i64, usize> =
         open.iter().map(|(id, watch)| (*id, shared.record.told(watch, end).len())).collect();
-    // One may still end that was canceled before.
+    // A watch that was cancelled earlier may still end during this loop.
     while open.iter().any(|(id, watch)| watch.told.len() < due[id]) {
         hear(stream.next().await.unwrap(), &mut asked, &mut open, &mut canceled, &mut progress);
     }
-    // Without those that wait for their start, all are at the end.
+    // Cancel the watches that start in the future, so that all remaining ones are at the last revision.
     let waiting: Vec<i64> = open.iter().filter(|(_, watch)| watch.from > end).map(|(id, _)| *id).collect();
     for watch_id in waiting {
         stream.ask(cancel(watch_id)).await;

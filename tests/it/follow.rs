@@ -1,5 +1,5 @@
-//! `tenure watch` against a real member: what it prints, what it runs, and that neither a restart of the
-//! member nor its own loses or repeats a change.
+//! `tenure watch` against a real member: what it prints and runs. Restarting the member or the command must not lose or
+//! repeat a change.
 
 use crate::support::{Data, Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
@@ -15,7 +15,7 @@ use tokio::process::{Child, ChildStdout, Command};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A running `tenure watch` (or another command that lasts).
+/// A running `tenure watch`, or another long-running command.
 struct Watch {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -71,7 +71,7 @@ impl Store {
         self.http.post(format!("{}/v1/compact?revision={revision}", self.url)).send().await.unwrap();
     }
 
-    /// So many watches are open.
+    /// Waits until exactly `count` watches are open.
     async fn watched(&self, count: usize) {
         eventually("the watch is open", PATIENCE, async || {
             let text = self.http.get(format!("{}/metrics", self.url)).send().await.unwrap().text().await.unwrap();
@@ -81,7 +81,8 @@ impl Store {
     }
 }
 
-/// A port that stays while the member behind it comes and goes.
+/// Starts a TCP proxy whose port stays the same across member restarts. Returns its URL and its changeable target
+/// address.
 async fn door(member: &Node) -> (String, Arc<Mutex<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -140,13 +141,13 @@ async fn a_restarted_member_is_taken_up_where_it_was_left() {
             expected.push(format!("{} put    {key} v", store.put(&key, "v").await));
         }
         if round == 1 {
-            // Told to stop, it ends the stream; killed, it breaks it.
+            // A graceful stop ends the stream cleanly, whereas a kill breaks it.
             assert!(node.stop().await.success());
         } else {
             node.kill();
         }
         node = node.restart().await;
-        // Changes that come while nobody is connected.
+        // This change happens while the watch is disconnected.
         let store = Store::at(node.url());
         expected.push(format!("{} put    k/between v", store.put("k/between", "v").await));
         *target.lock().unwrap() = node.address().to_owned();
@@ -178,14 +179,14 @@ async fn a_checkpoint_resumes_and_compaction_is_an_exit_code() {
     assert_eq!(Watch::start(&store.url, &args).end().await, 9);
     let mut watch = Watch::start(&store.url, &[&args[..], &["--initial"]].concat());
     assert_eq!(watch.line().await, format!("{newest} put    c 3"));
-    // It keeps its file: it has to be gone before somebody else writes there.
+    // The watch keeps writing its checkpoint file, so stop it before overwriting the file.
     assert_eq!(watch.interrupt(Signal::TERM).await, 143);
     fs::write(&file, "what").unwrap();
     assert_eq!(Watch::start(&store.url, &args).end().await, 2);
     assert_eq!(Watch::start("127.0.0.1:1", &["watch", "c"]).end().await, 7);
 }
 
-/// A script that appends what it was given to a file.
+/// Returns a shell script that appends each event to a file, along with that file and its directory.
 fn recorder() -> (tempfile::TempDir, PathBuf, String) {
     let folder = tempfile::tempdir().unwrap();
     let log = folder.path().join("log");
@@ -252,7 +253,7 @@ async fn a_lasting_command_is_restarted_or_signalled() {
     let store = Store::at(node.url());
     let (_folder, log, _) = recorder();
     let path = log.display();
-    // The shell waits for its child, so that a trap runs at once.
+    // The shell uses `wait` on a background child, so that a trap runs at once.
     let script = format!(
         "trap 'echo ended $TENURE_VALUE >>{path}; kill $!; exit' TERM; echo began $TENURE_VALUE >>{path}; sleep 60 & wait"
     );
@@ -276,7 +277,7 @@ async fn a_lasting_command_is_restarted_or_signalled() {
     store.watched(1).await;
     store.put("r", "3").await;
     assert_eq!(logged(&log, 2).await, ["began", "told"]);
-    // The command does not care for SIGTERM, as a shell that waits: it is killed after the grace.
+    // The command does not stop on SIGTERM, so it is killed after the grace period.
     assert_eq!(watch.interrupt(Signal::TERM).await, 143);
     store.watched(0).await;
     let watch = Watch::start(&store.url, &[&["watch", "r", "--mode", "signal=HUP"], &run[..]].concat());

@@ -1,4 +1,4 @@
-//! Clients that mean harm or are broken: each gets its refusal and costs nobody else anything.
+//! Malicious or broken clients are refused without affecting other clients.
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
@@ -48,7 +48,7 @@ async fn too_much_is_refused_before_it_is_read() {
     assert_eq!((huge.status, &*huge.code()), (413, "too-large"));
     let beyond = exchange(&node, format!("{PUT_HEAD}Content-Length: 99999999999999999999999\r\n\r\n").as_bytes()).await;
     assert_eq!(beyond.status, 400);
-    // Chunks without end: refused where they pass the limit.
+    // An endless chunked body is refused as soon as it exceeds the limit.
     let mut endless = Wire::connect(&node).await;
     endless.send(format!("{PUT_HEAD}Transfer-Encoding: chunked\r\n\r\n").as_bytes()).await;
     let chunk = [b"10000\r\n".as_slice(), &[b'x'; 0x10000], b"\r\n"].concat();
@@ -103,7 +103,7 @@ async fn json_is_strict_and_bounded() {
     assert_eq!(post("\u{feff}{}").await.status, 200, "a byte-order mark is no part of the text");
     let nested = r#"{"then":[{"txn":{"then":[]}}]}"#;
     assert_eq!(post(nested).await.status, 400);
-    // What is stored as JSON is stored as it was written.
+    // A JSON value is stored exactly as it was written.
     let exact = r#"{"then":[{"put":{"key":"exact","value_json":{"b": 1.50, "a":12345678901234567890}}}]}"#;
     assert_eq!(post(exact).await.status, 200);
     let read = get(&node, "/v1/kv/exact").await;
@@ -111,7 +111,7 @@ async fn json_is_strict_and_bounded() {
     assert_eq!(read.header("content-type"), Some("application/json"));
 }
 
-/// Slow heads, slow bodies and idle connections wait for the server's own time-outs, together.
+/// Each case has to wait for a server timeout, so they all run concurrently.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn the_slow_are_cut_off_and_the_idle_are_not() {

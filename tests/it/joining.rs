@@ -1,4 +1,4 @@
-//! Who gets into a cluster, by our manual and by etcd's, and who does not.
+//! Which members may join a cluster, following Tenure's manual or etcd's.
 
 use crate::support::members::{Cluster, Outcome};
 use crate::support::{binary, eventually};
@@ -21,7 +21,7 @@ async fn ask(cluster: &Cluster, target: &str, body: Value) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{target}: {error}: {text}"))
 }
 
-/// The token in the command that a new member's host is to run.
+/// Adds a member and returns the join token from the command that the response suggests.
 async fn token(cluster: &Cluster, name: &str) -> String {
     let added = ask(cluster, "/v1/cluster/members", json!({"name": name, "peer_url": "http://127.0.0.1:9"})).await;
     let command = added["join"].as_str().unwrap_or_else(|| panic!("{added}")).to_owned();
@@ -62,7 +62,7 @@ async fn with_authentication_a_token_lets_one_member_in() {
     assert_eq!(names.len(), 2, "{names:?}");
     assert!(holds(&cluster, invited, "CANARY"));
     assert!(!holds(&cluster, stranger, "CANARY") && !holds(&cluster, late, "CANARY"));
-    // One that was in needs no token to come back.
+    // A member that has already joined needs no token to restart.
     cluster.terminate(invited).await;
     cluster.restart(invited).await;
     cluster.stop().await;
@@ -106,7 +106,7 @@ async fn members_with_an_authority_talk_to_who_has_its_certificate_and_is_a_memb
     assert_eq!(cluster.client(1).put("k", "v").await, Outcome::Done);
     let url = cluster.peer_url(0);
     cluster.set_all(&[]);
-    // By its own key alone, and by another authority.
+    // One candidate has only its own key, and the other has a certificate from a different CA.
     let without = cluster.come(&["--join", &url]);
     let foreign = cluster.prepare();
     cluster.set(foreign, &[&["--join".to_owned(), url.clone()][..], &shown(&theirs, "member", &ours)].concat());
@@ -118,7 +118,7 @@ async fn members_with_an_authority_talk_to_who_has_its_certificate_and_is_a_memb
     let same = cluster.come(&["--join", &url]);
     cluster.ready(&[same]).await;
     assert_eq!(members(&cluster).await.len(), 4);
-    // New certificates are taken while members talk.
+    // New certificates are loaded while the cluster is running.
     issue(&ours, "member");
     says(&cluster, 0, "certificates read again").await;
     cluster.terminate(1).await;
@@ -137,7 +137,7 @@ async fn a_member_is_added_by_the_manual_of_etcd() {
         let (url, name) = (cluster.peer_url(newcomer), format!("n{}", newcomer + 1));
         let added = ask(&cluster, "/v3/cluster/member/add", json!({"peerURLs": [url], "isLearner": is_learner})).await;
         let id = added["member"]["ID"].as_str().unwrap_or_else(|| panic!("{added}")).to_owned();
-        // What `etcdctl member add` prints.
+        // Use the settings that `etcdctl member add` prints.
         let all = format!("n1={},{name}={url}", cluster.peer_url(0));
         let printed = [("initial-cluster", all.as_str()), ("initial-cluster-state", "existing")];
         let printed = printed.map(|(flag, value)| format!("--{flag}={value}"));
@@ -183,7 +183,7 @@ async fn a_copy_of_a_member_does_not_run_beside_it() {
     cluster.stop().await;
 }
 
-/// Of those that it knew, hardly one is left; and one whom it never heard of needs its vote.
+/// Few of the members that it knew are left, and a member that it has never heard of needs its vote.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn one_that_was_away_for_a_hundred_changes_is_one_of_them_again() {
@@ -205,7 +205,7 @@ async fn one_that_was_away_for_a_hundred_changes_is_one_of_them_again() {
     cluster.relaunch(2);
     cluster.ready(&[2, newcomer]).await;
     assert_eq!(cluster.client(2).get("meanwhile").await.as_deref(), Some("v"));
-    // All at once.
+    // Restart all members at once.
     for member in [2, newcomer] {
         cluster.kill(member);
     }

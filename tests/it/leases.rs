@@ -1,5 +1,5 @@
-//! Leases of a real member: never early by the client's own clock, hardly late, through kill -9, standstill
-//! and shutdown.
+//! Leases on a real member never expire early by the client's clock, and only slightly late. This also holds across
+//! kill -9, a pause and a shutdown.
 
 use crate::support::settings::size;
 use crate::support::{Node, eventually};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const SOON: Duration = Duration::from_secs(20);
 
-/// Short calls to one node.
+/// A minimal HTTP client for one node.
 struct Client {
     http: reqwest::Client,
     url: String,
@@ -43,7 +43,7 @@ impl Client {
         assert_eq!(status, 201, "{body}");
     }
 
-    /// When the key was first seen gone, by the answer's arrival.
+    /// Waits until the key is gone, and returns when the first response that showed this arrived.
     async fn gone(&self, key: &str) -> Instant {
         let mut at = Instant::now();
         eventually("the key is gone", SOON, async || {
@@ -62,11 +62,11 @@ impl Client {
     }
 }
 
-/// `TENURE_EXPIRIES` asks for more, up to the 10,000 keys of one page.
+/// `TENURE_EXPIRIES` raises the number of keys, up to the 10,000 that fit on one page.
 #[tokio::test(flavor = "multi_thread")]
 async fn many_ttls_end_never_early_and_hardly_late() {
     let keys: usize = size("TENURE_EXPIRIES", 200, 1000);
-    // Long enough for all puts to be done first: expiries would queue behind them.
+    // Long enough for all puts to finish first. Otherwise expiries would queue behind them.
     const TTL: Duration = Duration::from_secs(5);
     let node = Node::start().await;
     let client = Client::of(&node);
@@ -124,7 +124,7 @@ async fn a_lease_lives_as_long_as_it_is_kept_alive_and_takes_its_keys_with_it() 
     }
     let gone = client.gone("one").await;
     assert!(gone >= sent + Duration::from_secs(1), "gone {:?} after the last renewal was sent", gone - sent);
-    // A plain put took the other off the lease.
+    // The put without a lease detached `two` from the lease.
     assert!(client.exists("two").await);
     let (status, body) = client.call("POST", "/v1/leases/a1/keepalive").await;
     assert_eq!((status, body["code"].as_str()), (404, Some("lease-not-found")));
@@ -191,10 +191,10 @@ async fn a_member_that_stood_still_tells_the_truth_when_it_goes_on() {
         tokio::time::sleep(Duration::from_secs(4)).await;
         node.resume();
     };
-    // Asked while it stands still, answered after both TTLs have passed.
+    // The renewal is sent while the member is paused, and answered after both TTLs have passed.
     let ((status, _), ()) = tokio::join!(renewal, resumed);
     match status {
-        // It was renewed after the standstill.
+        // The lease was renewed after the pause.
         200 => assert!(client.exists("a1").await),
         404 => assert!(!client.exists("a1").await),
         other => panic!("status {other}"),
@@ -212,7 +212,7 @@ async fn hold_renews_while_connected_and_revokes_when_not() {
         client.grant(id, "1s").await;
         client.put(&format!("/v1/kv/{id}?lease={id}")).await;
     }
-    // A client of its own each: dropping the answer closes the connection.
+    // Each hold uses its own client, so that dropping the response closes the connection.
     let hold = async |target: &str| {
         let http = reqwest::Client::new();
         http.post(format!("{}{target}", node.url())).send().await.expect("an answer")
@@ -232,7 +232,7 @@ async fn hold_renews_while_connected_and_revokes_when_not() {
     client.gone("a1").await;
     let (_, history) = client.call("GET", "/v1/history/a1").await;
     assert_eq!(history["items"][0]["reason"], json!("lease_revoked"), "{history}");
-    // The other runs out by itself.
+    // The other lease is not revoked, and expires by itself.
     client.gone("a2").await;
     let (_, history) = client.call("GET", "/v1/history/a2").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");

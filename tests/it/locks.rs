@@ -1,5 +1,5 @@
-//! Locks of a real server: exclusion, order, hand-over, what ends a claim, a holder that stands still,
-//! and the command line's wrapper.
+//! Locks on a real server: mutual exclusion, order, hand-over, what ends a claim, a paused holder, and the command
+//! line's wrapper.
 
 use crate::support::settings::size;
 use crate::support::skip::is_skipped_without;
@@ -27,7 +27,7 @@ async fn release(client: &reqwest::Client, node: &Node, name: &str, lease: &Valu
     client.delete(url).send().await.unwrap().status().as_u16()
 }
 
-/// Fifty clients, one holder at a time, tokens that only grow, and nobody starves.
+/// Fifty clients compete. Only one holds the lock at a time, fencing tokens only grow, and no client starves.
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_clients_exclude_each_other() {
     let node = Arc::new(Node::start().await);
@@ -58,7 +58,7 @@ async fn fifty_clients_exclude_each_other() {
     assert_eq!(left["count"], json!(0), "a claim was left behind");
 }
 
-/// Who came first is served first, and is woken by the release, not by a clock.
+/// Waiters are served first come, first served, and are woken by the release rather than by a timer.
 #[tokio::test(flavor = "multi_thread")]
 async fn waiters_are_served_in_their_order_and_at_once() {
     let node = Arc::new(Node::start().await);
@@ -112,8 +112,7 @@ async fn a_waiter_that_goes_away_leaves_the_queue() {
     assert_eq!(get(&node, "/v1/locks/w").await["held"], json!(true), "the holder stays");
 }
 
-/// A holder that says nothing any more loses the lock after its TTL, never before, and what it still
-/// writes under its fence is refused.
+/// A holder that stops renewing loses the lock after its TTL, never before. Its later fenced writes are refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ended_lease_hands_over_and_fences_the_former_holder() {
     let node = Node::start().await;
@@ -133,7 +132,7 @@ async fn an_ended_lease_hands_over_and_fences_the_former_holder() {
     assert_eq!(put(&second["token"]).await, 200);
 }
 
-/// A wrapper as it would be started by a script; its command may use the shell.
+/// Builds a wrapper command as a script would start it. A non-empty `script` is run with `sh -c`.
 fn wrapper(node: &Node, arguments: &[&str], script: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     command.args(["--endpoints", node.address()]).args(arguments);
@@ -196,7 +195,7 @@ async fn the_wrapper_passes_signals_on_and_stops_its_command_when_the_lock_is_lo
     let held = async || get(&node, "/v1/locks/sig").await["held"] == json!(true);
     let child = wrapper(&node, &["lock", "sig"], "trap 'exit 9' USR1; while :; do sleep 0.05; done").spawn().unwrap();
     eventually("it holds", SOON, async || held().await).await;
-    // The shell may not have set its trap yet: it is told until it has ended.
+    // The shell may not have set its trap yet, so repeat the signal until it exits.
     let mut child = Some(child);
     let mut code = None;
     eventually("the command ends by the signal", SOON, async || {
@@ -211,7 +210,7 @@ async fn the_wrapper_passes_signals_on_and_stops_its_command_when_the_lock_is_lo
     })
     .await;
     assert!(code == Some(9) || code == Some(138), "{code:?}");
-    // Taken away: the command is stopped though it ignores SIGTERM, and the wrapper says so.
+    // When the lock is lost, the command is killed although it ignores SIGTERM, and the wrapper exits with 125.
     let child =
         wrapper(&node, &["lock", "sig", "--ttl", "3s", "--grace", "1s"], "trap '' TERM; while :; do sleep 0.05; done")
             .spawn()
@@ -223,7 +222,7 @@ async fn the_wrapper_passes_signals_on_and_stops_its_command_when_the_lock_is_lo
     assert_eq!(code_of(child).await, 125);
 }
 
-/// With the server gone, the command has ended before its TTL is over.
+/// If the server is gone, the command is stopped before the TTL expires.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_whose_claim_cannot_be_renewed_is_stopped_in_time() {
     let mut node = Node::start().await;
@@ -242,8 +241,8 @@ async fn a_command_whose_claim_cannot_be_renewed_is_stopped_in_time() {
     );
 }
 
-/// P10: a holder that stands still for longer than its TTL, goes on, and writes. None of its fenced writes
-/// lands after those of the next holder. `TENURE_LOCK_ROUNDS` asks for more rounds.
+/// A holder is paused for longer than its TTL, then resumes and writes. None of its fenced writes may land after the
+/// next holder's. `TENURE_LOCK_ROUNDS` raises the number of rounds.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_holder_that_stood_still_cannot_overwrite_the_next_ones_work() {
     use rustix::process::Signal;
@@ -256,7 +255,7 @@ async fn a_holder_that_stood_still_cannot_overwrite_the_next_ones_work() {
     for round in 0..rounds {
         let name = format!("r{round}");
         let url = format!("{}/v1/kv/{name}", node.url());
-        // The holder writes under its fence as fast as it can; -f makes curl tell a refusal.
+        // The holder writes under its fence as fast as it can. `-f` makes curl fail when a write is refused.
         let script = format!(
             "while curl -sf -o /dev/null -X PUT -H \"Tenure-Fence: $TENURE_FENCE\" -d old {url}; do :; done; exit 5"
         );
@@ -264,7 +263,8 @@ async fn a_holder_that_stood_still_cannot_overwrite_the_next_ones_work() {
         let (status, claim) = post(&client, format!("{}/v1/locks/{name}?ttl=1s", node.url())).await;
         assert_eq!(status, 200);
         holder.args(["-c", &script]).env("TENURE_FENCE", format!("{name}={}", claim["token"]));
-        // Of its own: in a group that is orphaned, the kernel hangs up on who is stopped when others' commands end.
+        // Use a separate process group. In an orphaned group, the kernel sends SIGHUP to a stopped process when other
+        // tests' commands exit.
         holder.process_group(0);
         let mut holder = holder.spawn().unwrap();
         eventually("it writes", SOON, async || client.get(&url).send().await.unwrap().status() == 200).await;

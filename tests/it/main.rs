@@ -1,11 +1,16 @@
-//! The real binary over its real port: the contract (`openapi`), and what it takes to be trusted
-//! with it (`rest`, `hostile`, `slow_readers`): bytes, conditions, waits, pages, bad clients, restarts. Changing settings
-//! (`reload`). Watches (`watch`). Users and rights (`auth`). And the command line (`cli`). etcd's clients: over JSON (`etcd`),
-//! as Kubernetes calls (`etcd_kubernetes`), with bad input (`etcd_hostile`), and copies of etcds (`etcd_import`).
-//! On several processes: what survives (`cluster`), and the proofs of watches (`proof`) and of leases and claims
-//! (`sessions`). Bad input to all of these: `unkind`. Many connections and few files (`connections`), and who may read
-//! those (`private_files`). Watch bugs of etcd: `etcd_bugs`. Commands around commands: `wrappers`.
-//! What was, and taking it back: `past`, and `backups`. Stores of their own in one: `namespaces`. What systemd and Kubernetes are told: `systemd`. Certificates: `tls`.
+//! Integration tests that run the real binary and talk to it over its real ports.
+//!
+//! - The REST contract: `openapi`.
+//! - Bytes, conditions, waits, pages, bad clients and restarts: `rest`, `hostile`, `slow_readers`.
+//! - Reloading settings: `reload`. Watches: `watch`. Users and rights: `auth`. Certificates: `tls`.
+//! - The command line: `cli`. Commands that wrap other commands: `wrappers`.
+//! - etcd's API: over JSON (`etcd`), as Kubernetes calls it (`etcd_kubernetes`), with bad input (`etcd_hostile`),
+//!   importing from etcd (`etcd_import`), and etcd's watch bugs (`etcd_bugs`).
+//! - Several processes: surviving failures (`cluster`), and the guarantees of watches (`proof`) and of leases and
+//!   claims (`sessions`). Bad input to watches, leases and claims: `unkind`.
+//! - Connection and open file limits: `connections`. File permissions: `private_files`.
+//! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`.
+//! - Status reports to systemd and Kubernetes: `systemd`.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,

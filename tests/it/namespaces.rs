@@ -1,6 +1,6 @@
-//! Namespaces: stores that share a log, and nothing else. Every route of REST that takes `ns` and every call of
-//! etcd's is tried in one, by each way to name it, beside others with the same in them; a route without a row in
-//! `auth::matrix` fails.
+//! Namespaces are stores that share a log and nothing else. Every REST route that takes `ns`, and every etcd call, is
+//! tried in one namespace with each way of addressing it, next to other namespaces that hold the same keys. A route
+//! without a request in `auth::matrix` fails the test.
 
 use crate::auth::b64;
 use crate::auth::matrix::{self, GRPC_ONLY, find_cell, methods, rest};
@@ -15,7 +15,7 @@ use tonic::Code;
 struct Store {
     http: reqwest::Client,
     url: String,
-    /// By which it is called, if not by its address.
+    /// The `Host` header to send instead of the address.
     host: Option<String>,
     token: Option<String>,
 }
@@ -41,7 +41,7 @@ impl Store {
         request.body(body.to_owned()).send().await.unwrap()
     }
 
-    /// The answer to what succeeds.
+    /// Sends a request that must succeed, and returns the JSON response.
     async fn done(&self, method: &str, target: &str, body: &str) -> Value {
         let answer = self.ask(method, target, body).await;
         let (status, text) = (answer.status(), answer.text().await.unwrap());
@@ -49,7 +49,7 @@ impl Store {
         serde_json::from_str(&text).unwrap_or(Value::Null)
     }
 
-    /// Something of everything, said to be `of` this namespace.
+    /// Fills a namespace with leases, keys and claims. The values name the namespace.
     async fn fill(&self, namespace: &str) {
         self.fill_with(namespace, &["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"]).await;
     }
@@ -69,7 +69,7 @@ impl Store {
         }
     }
 
-    /// All that can be told of a namespace in short.
+    /// Returns a summary of a namespace's state, to detect changes.
     async fn sum(&self, namespace: &str) -> Value {
         let mut all = self.done("GET", &format!("/v1/namespaces/{namespace}"), "").await;
         if namespace != "default" {
@@ -89,10 +89,10 @@ fn in_namespaces() -> impl Iterator<Item = &'static Operation> {
 
 const LEASES: [&str; 2] = ["0000000000000077", "0000000000000001"];
 
-/// For an answer that may not come.
+/// How long to wait for a response that may never come.
 const QUIET: Duration = Duration::from_millis(500);
 
-/// A member with the namespaces `left`, which is reached in every way that there is, and `right`.
+/// A member with the namespaces `left` and `right`. `left` can be addressed by query, by port and by host name.
 struct Neighbours {
     _node: Node,
     store: Store,
@@ -118,7 +118,8 @@ impl Neighbours {
         [self.store.sum("right").await, self.store.sum("default").await]
     }
 
-    /// Asks `left`, fresh and full, in each way: what is answered tells of no other, and does nothing there.
+    /// Sends the request to a freshly filled `left`, once per way of addressing it, and returns the statuses. Checks
+    /// that it neither reveals nor changes another namespace.
     async fn try_all(&self, claims: &[&str], (method, target, body): (&str, &str, &str)) -> Vec<u16> {
         for namespace in ["right", "default"] {
             for lease in LEASES {
@@ -131,7 +132,7 @@ impl Neighbours {
         for (store, target) in [(&self.store, &*by_query), (&self.by_port, target), (&self.by_host, target)] {
             self.store.done("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
             self.store.fill_with("left", claims).await;
-            // Some streams have no end, or have nothing to say yet.
+            // Some streams never end, or stay silent.
             let asked = async {
                 let mut answer = store.ask(method, target, body).await;
                 statuses.push(answer.status().as_u16());
@@ -156,10 +157,10 @@ async fn no_request_of_one_reaches_another() {
     let neighbours = Neighbours::start().await;
     let mut tried = 0;
     for operation in in_namespaces() {
-        // What asks for a claim would wait for one that is held.
+        // An operation that takes a claim would block if the claim were already held.
         let waits = ["Acquire", "Hold", "Campaign"].iter().any(|asks| operation.id.ends_with(asks));
         let (target, body) = rest(&operation.id);
-        // What the rows have would be refused here.
+        // The matrix's requests for these operations would be refused here.
         let target = match operation.id.as_str() {
             "compact" => "/v1/compact?revision=2",
             "counterGet" | "counterAdd" => "/v1/counters/m/count",
@@ -191,7 +192,7 @@ async fn no_call_of_etcds_reaches_another() {
     }
 }
 
-/// As etcd's clients call it: by host name alone, a watch and the list of members, too.
+/// etcd's clients select the namespace by host name alone. That must also work for watches and the member list.
 #[tokio::test]
 async fn by_host_name_there_is_a_whole_etcd() {
     let neighbours = Neighbours::start().await;
@@ -216,7 +217,7 @@ async fn by_host_name_there_is_a_whole_etcd() {
     assert_eq!(members[0].client_ur_ls, ["http://left.etcd.test:2379"], "whoever goes on there stays in it");
 }
 
-/// How often and how much one namespace may ask is its own affair.
+/// A namespace's limits on requests and watches affect only that namespace.
 #[tokio::test]
 async fn its_limits_hold_back_nobody_else() {
     let neighbours = Neighbours::start().await;
@@ -238,7 +239,7 @@ async fn its_limits_hold_back_nobody_else() {
     assert!(page.contains("etcd_debugging_mvcc_keys_total 0") && !page.contains("tenure_raft"), "{page}");
 }
 
-/// Whatever names a namespace, it is refused where there is none of that name, and where others say otherwise.
+/// A request that names a missing namespace is refused, however it names it. It is never served from another namespace.
 #[tokio::test]
 async fn a_wrong_name_is_served_from_no_other() {
     let Neighbours { _node, mut store, by_port, .. } = Neighbours::start().await;
@@ -300,7 +301,7 @@ async fn a_token_of_a_namespace_opens_that_one_only() {
     store.done("GET", "/v1/namespaces/left", "").await;
 }
 
-/// One namespace goes back to what it was, on all members, and opens as a store of its own; its neighbours hear nothing.
+/// One namespace is restored on all members without affecting the others. Its backup also opens as a standalone store.
 #[tokio::test]
 async fn one_is_backed_up_and_restored_alone() {
     let cluster = Cluster::start(3, &[]).await;
@@ -348,7 +349,7 @@ async fn one_is_backed_up_and_restored_alone() {
     let told = tokio::time::timeout(Duration::from_secs(5), other.chunk()).await.unwrap().unwrap().unwrap();
     let told = String::from_utf8_lossy(&told).into_owned();
     assert!(told.contains("m/next") && !told.contains("reset"), "{told}");
-    // Into another one, from the backup of all, and as a store of its own.
+    // Restore into another namespace, then from a whole-cluster backup, and finally as a standalone store.
     assert_eq!(restore("ns=copy&confirm=copy", &backup).await.0, 200);
     assert!(store.ask("GET", "/v1/kv/m/key?ns=copy", "").await.text().await.unwrap().contains("the left one"));
     assert_eq!(restore("ns=right&confirm=right", &whole).await.0, 200);
@@ -382,7 +383,7 @@ async fn namespaces_outlive_their_leader_and_every_restart() {
     let store = Store::new(url(&cluster, 0));
     store.done("POST", "/v1/namespaces", r#"{"name":"team-a","max_keys":50}"#).await;
     for member in 0..3 {
-        // The others may not have heard of it yet: it is asked for until then.
+        // The write must succeed even on a member that has not applied the new namespace yet.
         let store = Store::new(url(&cluster, member));
         store.done("PUT", &format!("/v1/kv/{member}?ns=team-a"), "v").await;
     }
@@ -431,14 +432,14 @@ fn the_command_line_works_in_one() {
     does("get color --ns team-a", "blue");
     assert_eq!(run(&[("TENURE_NAMESPACE", "team-a")], "get color"), (0, "blue".to_owned()));
     does("get color --ns team-a --curl", "?ns=team-a");
-    // What speaks gRPC, or writes its own requests, works there, too.
+    // Commands that use gRPC or build their own requests also honour the namespace.
     does("--ns team-a bench put -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
     does("--ns team-a bench put --grpc -n 50 -c 1 --warm-up 0s --key-space 1 --key-prefix color", "");
     does("ns show default", "keys       1");
     does("ns ls", "of 2");
     does("ns set team-a --max-keys none --max-leases 5", "0 of 5");
     does("ns show team-a", "7d");
-    // What the command writes under the lock is fenced there.
+    // A command run under a lock inherits the namespace, so its write is fenced there.
     let own = binary().display().to_string();
     does(&format!("--ns team-a lock deploy -- {own} put shade dark"), "");
     does("--ns team-a get shade", "dark");

@@ -1,4 +1,4 @@
-//! `tenure doctor` and `tenure top` against real members, healthy and not.
+//! `tenure doctor` and `tenure top` against real members, healthy and unhealthy.
 
 use crate::contract::CONTRACT;
 use crate::support::members::{Client, Cluster, Outcome};
@@ -10,7 +10,8 @@ use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// What was found, with the exit code that goes with it.
+/// Runs `tenure doctor` and checks that its exit code matches the findings. Returns the report, and each finding's
+/// level and check.
 fn doctor(endpoints: &str) -> (Value, Vec<(String, String)>) {
     let ran = tenure(endpoints, &["-o", "json", "doctor"]);
     let told: Value = serde_json::from_str(&ran.out).unwrap_or_else(|_| panic!("{}{}", ran.out, ran.error));
@@ -34,7 +35,7 @@ fn said<'a>(told: &'a Value, check: &str) -> &'a Value {
 async fn nothing_needs_doing_until_members_are_missing() {
     let mut cluster = Cluster::start(3, &[]).await;
     assert_eq!(cluster.client(0).put("k", "v").await, Outcome::Done);
-    // The others are found by what the first one says.
+    // `doctor` discovers the other members through the first one.
     let first = cluster.client_address(0);
     let (told, found) = doctor(&first);
     assert!(found.iter().all(|(level, _)| level == "note"), "{told}");
@@ -74,7 +75,8 @@ async fn another_store_at_a_members_address_is_reported_first() {
     let mut cluster = Cluster::start(3, &[]).await;
     let (member, stranger) = (cluster.client_address(0), cluster.client_address(2));
     cluster.kill(2);
-    // Its peer port differs, so nobody tells it and it raises no alarm. The shell drops the usual `--listen-client`.
+    // Its peer port differs, so no member contacts it and it raises no alarm. The shell drops the usual
+    // `--listen-client`.
     let setup = format!(r#"shift 3; set -- serve --name n3 --listen-client {stranger} "$@"; exec"#);
     let _stranger = Node::start_in_shell(&Data::fresh(), &setup).await;
     eventually("n3 is missed", LONG, async || {
@@ -162,7 +164,7 @@ async fn a_full_quota_is_urgent() {
     assert!(said(&told, "quota")["problem"].as_str().unwrap().contains("64.00 KiB"), "{told}");
 }
 
-/// A node with authentication on, and `ann`, who may read everything.
+/// Starts a node with authentication on. `ann` may read everything, and `olga` is an operator.
 async fn secured() -> Node {
     let node = Node::start().await;
     let client = Client::of(&node.url());
@@ -193,7 +195,7 @@ async fn who_may_not_see_settings_is_told_what_it_takes() {
     run_as(&node, "root:rootpw", &["doctor"]).exits(0);
 }
 
-/// A report of `tenure top`.
+/// Runs `tenure top` and returns its report.
 fn top(endpoints: &str, lasts: &str) -> Value {
     tenure(endpoints, &["-o", "json", "top", "--for", lasts]).json()
 }
@@ -205,7 +207,7 @@ fn is_as_documented(seen: &Value) {
     assert!(wrong.is_empty(), "{}: {seen}", wrong.join("; "));
 }
 
-/// The one of these items that is called so.
+/// Returns the item whose field `name` equals `called`.
 fn item<'a>(items: &'a Value, name: &str, called: &str) -> Option<&'a Value> {
     items.as_array().unwrap().iter().find(|item| item[name] == called)
 }
@@ -228,7 +230,7 @@ async fn what_is_asked_for_most_is_found_on_all_members_together() {
                     ("POST", "/v3/kv/range", range),
                     ("GET", "/v1/kv?prefix=app/cold/&limit=1", ""),
                 ] {
-                    // One of them goes in the end.
+                    // Ignore errors: one member is killed later on.
                     drop(client.try_answer(method, target, body).await);
                 }
             }
@@ -242,7 +244,7 @@ async fn what_is_asked_for_most_is_found_on_all_members_together() {
     eventually("there is enough to count, and the sizes are summed up", LONG, async || {
         let endpoint = endpoint.clone();
         report = tokio::task::spawn_blocking(move || top(&endpoint, "1s")).await.unwrap();
-        // A member that lags a moment sums up fewer at first.
+        // A member that lags briefly counts fewer keys at first.
         report["keys"][0]["writes"].as_u64() > Some(3) && report["sizes"][0]["keys"] == 50
     })
     .await;
@@ -250,7 +252,7 @@ async fn what_is_asked_for_most_is_found_on_all_members_together() {
     let hot = &report["keys"][0];
     assert_eq!((&hot["key"], &hot["excess"]), (&json!("app/hot"), &json!(0)), "{report}");
     let (requests, writes) = (hot["requests"].as_u64().unwrap(), hot["writes"].as_u64().unwrap());
-    // As many reads as writes, but for those at the ends of the second on each member.
+    // Reads and writes are equal, except for requests at the edges of each member's one-second window.
     assert!((requests - writes).abs_diff(writes) <= 3, "{hot}");
     let operation = |name: &str| item(&report["operations"], "operation", name).unwrap_or_else(|| panic!("{report}"));
     assert!(operation("kvPut")["requests"].as_u64().unwrap().abs_diff(writes) <= 3, "{report}");
@@ -288,7 +290,7 @@ async fn a_watch_that_nobody_reads_is_found() {
     })
     .await;
     let value = "v".repeat(1 << 20);
-    // Until no buffer on the way has room for more.
+    // Keep writing until every buffer between the store and the client is full.
     eventually("the watch is behind", LONG, async || {
         client.put("news/today", &value).await;
         let report = top(&node.url(), "100ms");

@@ -1,6 +1,5 @@
-//! The document against the server: the routes are the documented ones, the examples fit their own
-//! schemas, and every operation, driven through each documented status that can be had from
-//! outside, answers as described.
+//! Checks openapi.yaml against the server. The routes are the documented ones, and the examples match their schemas.
+//! Every operation is driven to each documented status that a client can trigger, and must respond as described.
 
 use crate::contract::{Answer, CONTRACT, Contract, Operation};
 use crate::support::{Data, Node};
@@ -11,8 +10,7 @@ mod accounts;
 mod coordination;
 mod namespaces;
 
-/// Statuses that need users, or a broken, overloaded or stopping server; other tests and the fault scripts have
-/// them.
+/// Statuses that need users, or a broken, overloaded or stopping server. Other tests and the fault scripts cover them.
 const NOT_FROM_OUTSIDE: &[u16] = &[401, 408, 429, 431, 500, 503, 504, 507];
 const BODY_BYTES_MAX: usize = 1_572_864;
 
@@ -47,7 +45,7 @@ fn every_example_fits_its_schema() {
             operation.responses.iter().flat_map(|(status, response)| contents(&status.to_string(), response));
         let requests = operation.request.iter().map(|(media_type, content)| (media_type.clone(), content.clone()));
         for (place, content) in responses.chain(requests) {
-            // A text of lines is one string in the document.
+            // The document gives an NDJSON example as one string, which the schema does not describe.
             if place.contains("ndjson") {
                 continue;
             }
@@ -80,7 +78,7 @@ fn every_problem_example_names_its_own_code() {
     }
 }
 
-/// Every code of the problem schema belongs to a response, and the other way round.
+/// Every code in the problem schema is used by a response, and vice versa.
 #[test]
 fn the_problem_codes_are_those_of_the_responses() {
     let listed: BTreeSet<&str> = texts(&CONTRACT.schema("Problem")["properties"]["code"]["enum"]);
@@ -138,7 +136,7 @@ fn matches_path(template: &str, path: &str) -> bool {
     wanted.len() == given.len() && wanted.iter().zip(&given).all(fits)
 }
 
-/// Method, path and the names of the query of a documented line.
+/// Returns the method, path and query parameter names of a documented curl line.
 fn curl_target(line: &str) -> Result<(String, String, Vec<String>), String> {
     let command = line.split(" # → ").next().unwrap_or(line);
     let words = shell_words(command)?;
@@ -164,7 +162,7 @@ fn curl_target(line: &str) -> Result<(String, String, Vec<String>), String> {
     Ok((method, if path.is_empty() { "/".into() } else { path.to_owned() }, names))
 }
 
-/// Words as a shell splits them: quotes, and a pipe as a word of its own.
+/// Splits a command into words as a shell would, honouring quotes. A pipe becomes a word of its own.
 fn shell_words(command: &str) -> Result<Vec<String>, String> {
     let (mut words, mut word, mut open, mut quote) = (Vec::new(), String::new(), false, None);
     for c in command.chars() {
@@ -193,7 +191,7 @@ fn shell_words(command: &str) -> Result<Vec<String>, String> {
     Ok(words)
 }
 
-/// One server, and what it was seen to answer.
+/// One server, and the responses seen from it so far.
 struct Run {
     node: Node,
     client: reqwest::Client,
@@ -221,7 +219,7 @@ impl Run {
         Self::received(request.send().await.expect("an answer")).await
     }
 
-    /// The whole answer, also of a stream that ends.
+    /// Reads a whole response. A stream is read to its end.
     async fn received(response: reqwest::Response) -> Answer {
         let status = response.status().as_u16();
         let text = |value: &reqwest::header::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
@@ -230,7 +228,7 @@ impl Run {
         Answer { status, headers, body }
     }
 
-    /// Drives one operation, and notes whatever the document does not say of the answer.
+    /// Calls one operation, and records any mismatch between the response and the document.
     async fn drive(
         &mut self,
         id: &str,
@@ -253,7 +251,7 @@ impl Run {
         }
         let problem = answer.media_type() == Some("application/problem+json");
         let says = answer.json().get("applied").is_some();
-        // A body is not told of an answer to HEAD.
+        // A response to HEAD has no body to check.
         if problem && operation.method != "HEAD" && says != mutates(operation) {
             wrong.push("`applied` belongs to problems of requests that could change the store, and only there".into());
         }
@@ -303,7 +301,7 @@ fn mutates(operation: &Operation) -> bool {
         || coordination::changes_claims(operation)
 }
 
-/// A path of the operation that is good, and query parameters without which it is refused.
+/// Returns a valid path for the operation, with its required query parameters.
 fn plain_target(operation: &Operation) -> String {
     let path = operation
         .path
@@ -535,7 +533,7 @@ async fn transactions(run: &mut Run) {
     run.drive("txn", "/v1/txn", JSON, r#"{"then":[{"put":{"key":""#, 400).await;
 }
 
-/// A member joins, votes, leads, is replaced, and leaves: what is left is the one there was.
+/// Members join, vote, lead, are replaced and leave. Only the original member remains at the end.
 async fn cluster(run: &mut Run) {
     let members = "/v1/cluster/members";
     let seen = run.drive("clusterGet", "/v1/cluster", NO_HEADERS, "", 200).await.json();
@@ -672,7 +670,7 @@ async fn operations(run: &mut Run) {
     assert!(names.len() > 10 && text.ends_with("# EOF\n"), "{names:?}");
 }
 
-/// A foreign page, an unknown parameter and another method, for every operation there is.
+/// Drives the documented responses of `GET /v1/watch`.
 async fn watches(run: &mut Run) {
     let now = run.drive("watch", "/v1/watch?wait=1ms", NO_HEADERS, "", 200).await.json()["revision"].clone();
     run.drive("kvPut", "/v1/kv/watched", NO_HEADERS, "one", 201).await;
@@ -726,7 +724,7 @@ async fn refusals_that_all_share(run: &mut Run) {
         let separator = if target.contains('?') { '&' } else { '?' };
         let misspelt = format!("{target}{separator}prety=true");
         let answer = run.send(&operation.method, &misspelt, NO_HEADERS, "").await;
-        // Scrapers may be configured with parameters of their own: metrics refuse none.
+        // Scrapers may be configured with extra parameters, so the metrics endpoint accepts unknown ones.
         let refused = operation.id != "metrics" && operation.responses.contains_key(&400);
         run.note(operation, &format!("{} {misspelt}", operation.method), &answer, if refused { 400 } else { 200 });
         if refused && operation.method != "HEAD" {
@@ -756,9 +754,9 @@ async fn refusals_of_keys_and_bodies(run: &mut Run) {
             let answer = run.send(&operation.method, &target, NO_HEADERS, "").await;
             run.note(operation, "an empty key", &answer, 400);
         }
-        // A backup is bounded by the disk alone.
+        // Only the disk limits the size of a backup.
         if let Some(media_type) = operation.request.keys().next().filter(|_| operation.id != "restore") {
-            // An import is a stream: what is bounded is one line, to six times as much.
+            // An import is a stream. The limit applies to each line, and is six times the body limit.
             let bytes = if operation.id == "kvImport" { 7 * BODY_BYTES_MAX } else { BODY_BYTES_MAX + 1 };
             let headers: Headers<'_> = &[("content-type", media_type)];
             let answer = run.send(&operation.method, &plain_target(operation), headers, vec![b'x'; bytes]).await;
@@ -779,7 +777,7 @@ async fn refusals_of_keys_and_bodies(run: &mut Run) {
     run.drive("kvImport", "/v1/import", ndjson, &format!("{}\n", json!({"key": long, "value": ""})), 414).await;
 }
 
-/// A request with an idempotency key, its repetition, and another request with the same key.
+/// Sends a request with an idempotency key, then its retry, then a different request with the same key.
 async fn reused_idempotency_keys(run: &mut Run) {
     let merge = "application/merge-patch+json";
     let requests = [
@@ -816,7 +814,7 @@ async fn reused_idempotency_keys(run: &mut Run) {
         ("leaseGrant", "/v1/leases?ttl=1h&id=c1", "application/json", "", "/v1/leases?ttl=2h&id=c1"),
         ("leaseRevoke", "/v1/leases/c1", "text/plain", "", "/v1/leases/c2"),
     ];
-    // By the clock of the moment, also of a replay.
+    // Ignore the fields that depend on the current time. They are recomputed even for a replay.
     let replayed = |answer: &Answer| {
         let mut json = answer.json();
         for name in ["expires_at", "remaining_ms"] {
@@ -846,7 +844,7 @@ async fn reused_idempotency_keys(run: &mut Run) {
 
 mod leases;
 
-/// The judge must be able to say no.
+/// Checks that the validator rejects responses that violate the document.
 mod judge {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! What an operator does to a running cluster besides changing its members: restores, and worse.
+//! Operator tasks other than membership changes: restoring onto a running cluster, and recovering from a lost quorum.
 
 use crate::support::members::{Cluster, Outcome};
 use crate::support::{Data, Node, eventually};
@@ -26,7 +26,7 @@ async fn a_backup_takes_the_place_of_everything_on_all_members() {
     let watcher = cluster.client(2);
     let (watched, restored) = tokio::join!(watcher.answer("GET", &watch, ""), async {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        // Through a member that does not lead, as well.
+        // A restore also works through a follower.
         let through = (cluster.leader().await + 1) % 3;
         cluster.client(through).send(RESTORE, backup.clone()).await
     });
@@ -45,7 +45,7 @@ async fn a_backup_takes_the_place_of_everything_on_all_members() {
         assert_eq!(old.status(), StatusCode::GONE);
     }
     assert_eq!(first.put("after", "v").await, Outcome::Done);
-    // Killed, they come back with the same: the entry is applied again, from the file beside the log.
+    // After a kill, members return to the same state: they apply the restore entry again, from the staged backup file.
     for member in 0..3 {
         cluster.kill(member);
     }
@@ -74,7 +74,7 @@ async fn what_cannot_be_staged_on_a_majority_changes_nothing_and_a_learner_fetch
     let client = cluster.client(learner);
     eventually("the learner has it too", LONG, async || client.get("kept").await.as_deref() == Some("old")).await;
     cluster.one_hash(&[0, learner]).await;
-    // A majority of the voters must have it before anything is done.
+    // Nothing changes unless a majority of the voters has the backup.
     let promoted = first.answer("POST", &format!("/v1/cluster/members/n{}/promote", learner + 1), "").await;
     assert_eq!(promoted.status(), StatusCode::OK, "{}", promoted.text().await.unwrap());
     let third = cluster.join().await;
@@ -84,7 +84,7 @@ async fn what_cannot_be_staged_on_a_majority_changes_nothing_and_a_learner_fetch
     let lost = [(leader + 1) % 3, (leader + 2) % 3];
     assert_eq!(cluster.client(leader).put("kept", "newest").await, Outcome::Done);
     lost.into_iter().for_each(|member| cluster.kill(member));
-    // Otherwise the check of authentication would fail first, for lack of a leader.
+    // Without `without_auth`, the authentication check would fail first because there is no leader.
     let refused = cluster.client(leader).send(&format!("{RESTORE}&without_auth=true"), backup).await;
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     let problem: Value = refused.json().await.unwrap();
@@ -137,7 +137,7 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     assert_eq!(get("/v1/kv/leased").await.status(), StatusCode::NOT_FOUND, "nobody owns anything any more");
     let status: Value = get("/v1/status").await.json().await.unwrap();
     assert!(status["revision"].as_i64().unwrap() > revision, "{status}");
-    // What it was made from is untouched.
+    // The source data directory is untouched.
     cluster.relaunch(left);
     eventually("the old member starts", LONG, async || cluster.log(left).lines().count() > 0).await;
 }

@@ -1,4 +1,4 @@
-//! What was: an incident that is found and undone, members that come and go meanwhile, and the commands for it.
+//! History: finding and undoing a bad change while members come and go, and the commands for it.
 
 use crate::support::members::Cluster;
 use crate::support::run::tenure;
@@ -17,8 +17,8 @@ async fn pause_writes() -> impl Fn() -> String {
     move || format!("{}ms", begun.elapsed().as_millis())
 }
 
-/// Ann keeps a hundred settings; at some time bob's script sets all pools to nothing, deletes a setting, and leaves a new
-/// one. A member dies, another leads. Then somebody looks what has changed in the last minutes, and puts it back.
+/// Ann maintains a hundred settings. Bob's script sets every pool size to zero, deletes one setting and adds another.
+/// The leader then dies. An operator lists the recent changes and reverts them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_change_is_found_and_undone_by_two_commands() {
     let mut cluster = Cluster::start(3, &[]).await;
@@ -82,7 +82,7 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
         items.map(|item| (item["key"].clone(), item["value"].clone())).collect::<Vec<_>>()
     };
     assert_eq!(values(&restored), values(&good));
-    // One revision, which says who took it back.
+    // The revert is one revision, and records who made it.
     let log = root(&["log", "app/", "-n", "102", "-o", "json"]).json();
     let items = log["items"].as_array().unwrap();
     assert!(items.iter().all(|item| item["by"] == "root" && item["revision"] == items[0]["revision"]), "{log}");
@@ -128,7 +128,7 @@ async fn the_commands_say_what_was_and_bring_it_back() {
     assert!(run(&["get", "app/a", "--at", "2020-01-01"]).exits(3).error.contains("did not exist at revision 1"));
     assert_eq!(run(&["get", "app/a", "--rev", &first.to_string()]).exits(0).error, "");
     assert_eq!(run(&["ls", "app/", "--at", &ago(), "-o", "value"]).exits(0).out, "app/a\napp/ab\n");
-    // A key is that key alone, a directory all below it.
+    // A key selects only that key, and a directory selects everything below it.
     let diff = |of: &str| run(&["diff", of, "--from", &ago(), "-o", "ndjson"]).exits(0).out.lines().count();
     assert_eq!((diff("app/a"), diff("app/"), diff("web/")), (1, 2, 0));
     let lines = run(&["diff", "app/a", "--from", &ago()]).exits(0).out;
@@ -152,7 +152,7 @@ async fn the_commands_say_what_was_and_bring_it_back() {
     assert!(run(&["put", "app/a", "x", "--dry-run"]).exits(0).out.contains("changed  app/a"));
     run(&["put", "app/a", "x", "--create", "--dry-run"]).exits(4);
     assert_eq!(run(&["get", "app/a"]).exits(0).out, "one\ntwo\n");
-    // Before everything there was, and with a word that is no time.
+    // A time before all history, and a word that is not a time.
     assert_eq!(run(&["diff", "app/", "--from", "2020-01-01", "-o", "ndjson"]).exits(0).out.lines().count(), 2);
     assert!(run(&["diff", "app/", "--from", "soon"]).exits(2).error.contains("yesterday 9:00"));
     run(&["compact", "--keep", "0s"]).exits(0);

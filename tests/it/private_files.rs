@@ -1,4 +1,4 @@
-//! What a member stores is for its owner only, whatever it was started with and whatever was there.
+//! A member's files are accessible only to their owner, whatever the umask and their earlier permissions.
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
@@ -9,10 +9,10 @@ use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-/// Nobody in particular.
+/// An arbitrary user and group id.
 const SOMEBODY: u32 = 65_532;
 
-/// Everything below `dir` that others may do anything with.
+/// Returns every path below `dir` on which the group or others have any permission.
 fn open_to_others(dir: &Path) -> Vec<(PathBuf, u32)> {
     let mut open = Vec::new();
     for entry in std::fs::read_dir(dir).unwrap().flatten() {
@@ -56,7 +56,7 @@ async fn files_are_private_whatever_the_umask_and_whatever_they_were() {
     assert_eq!((mode(&data.path()), open_to_others(&data.path())), (0o700, vec![]));
 }
 
-/// As a volume of Kubernetes under `fsGroup`.
+/// A Kubernetes volume with `fsGroup` is set up this way.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_somebody_else_is_used_and_what_is_in_it_is_private() {
     let data = Data::fresh();

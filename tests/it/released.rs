@@ -1,6 +1,6 @@
-//! What released versions wrote must stay readable: every data directory below `tests/released` opens and holds what
-//! the version that wrote it said it held, to the revision; again from a snapshot of this version; and as a backup,
-//! restored into a new directory and onto a running node. `released_record` is how these directories are made.
+//! Data written by released versions must stay readable. Every data directory under `tests/released` must open and hold
+//! what its version reported, down to the revisions. The same must be true after a snapshot by this version, and after
+//! restoring its backup into a new directory or onto a running node. `released_record` creates these directories.
 
 use crate::support::zeros::written;
 use crate::support::{Data, Node, binary};
@@ -17,25 +17,25 @@ use tenure::storage::memory::MemoryEngine;
 use tenure::storage::realdisk::RealDisk;
 use tenure::storage::wal::{Wal, WalOptions};
 
-/// What a segment of the log takes on disk. The repository has it without the zeros at its end.
+/// The size of a log segment on disk. The repository stores segments without their trailing zeros.
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Texts that are longer are compared by their digest, so that `contents.json` can be read.
+/// Longer texts are compared by digest, to keep `contents.json` readable.
 const TEXT_BYTES_MAX: usize = 1_000;
-/// History must not age away while it is looked at.
+/// Server flags. Automatic compaction is off, so that history does not expire during the test.
 pub(crate) const SERVE: &[&str] = &["--name", "d1", "--auto-compact", "off"];
 
-/// A released version and what it left in `tests/released`.
+/// A released version's directory in `tests/released`.
 #[derive(Debug)]
 pub(crate) struct Release(PathBuf);
 
-/// What a section of `contents.json` has: requests, and how they were answered.
+/// One section of `contents.json`: requests and their recorded responses.
 pub(crate) type Contents = Map<String, Value>;
 
 fn is_segment(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "wal" || extension == "spare")
 }
 
-/// Copies files of a data directory as `copy` says, but what every start makes anew.
+/// Copies a data directory, calling `copy` for each file. Skips the files that every start recreates.
 fn copy_data(from: &Path, to: &Path, copy: fn(&Path, &Path)) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
@@ -68,7 +68,7 @@ impl Release {
         std::fs::read_to_string(self.file(name)).unwrap_or_else(|error| panic!("{}/{name}: {error}", self.0.display()))
     }
 
-    /// Its data directory, as it was.
+    /// Recreates the release's data directory in a temporary location.
     pub(crate) fn unpack(&self) -> Data {
         let data = Data::fresh();
         copy_data(&self.file("data"), &data.path(), |from, to| {
@@ -91,7 +91,7 @@ impl Release {
         });
     }
 
-    /// A backup is a snapshot file, and there is one in the data directory.
+    /// Returns the snapshot file in the data directory, which also serves as a backup.
     pub(crate) fn backup(&self) -> PathBuf {
         let files: Vec<_> = std::fs::read_dir(self.file("data/snapshot")).unwrap().collect();
         assert_eq!(files.len(), 1, "{files:?}");
@@ -109,7 +109,7 @@ impl Release {
     }
 }
 
-/// A data directory from a backup, by the command line.
+/// Restores a backup into a fresh data directory with the command line.
 pub(crate) fn restored(backup: &Path) -> Data {
     let data = Data::fresh();
     let restore = ["snapshot", "restore", "--name", "d1", "--data-dir"];
@@ -118,13 +118,14 @@ pub(crate) fn restored(backup: &Path) -> Data {
     data
 }
 
-/// A request of root's.
+/// Builds a request that is authenticated as root.
 pub(crate) fn signed(node: &Node, method: &str, target: &str) -> RequestBuilder {
     let request = reqwest::Client::new().request(method.parse().unwrap(), format!("{}{target}", node.url()));
     request.basic_auth("root", Some("rootpw"))
 }
 
-/// What root is answered to a request that is written as `POST /v3/auth/user/get {"name":"ann"}`.
+/// Sends a request as root and returns the JSON response. The request has the form `POST /v3/auth/user/get
+/// {"name":"ann"}`.
 pub(crate) async fn ask(node: &Node, request: &str) -> Value {
     let mut parts = request.splitn(3, ' ').map(str::to_owned);
     let (method, target, body) = (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap_or_default());
@@ -139,7 +140,7 @@ pub(crate) async fn ask(node: &Node, request: &str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// Counts `once` up, the first time.
+/// Increments the counter `once` with a fixed idempotency key, so that only the first call has an effect.
 pub(crate) async fn once(node: &Node) -> Response {
     signed(node, "POST", "/v1/counters/once").header("idempotency-key", "once").send().await.unwrap()
 }
@@ -156,7 +157,8 @@ pub(crate) fn shorten(value: &mut Value) {
     }
 }
 
-/// Where an answer lacks what was recorded. It may have more members: what a later version says beside it.
+/// Adds a complaint wherever `found` differs from `recorded`. Extra fields are allowed, since a later version may add
+/// them.
 fn lacks(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<String>) {
     match (recorded, found) {
         (Value::Object(recorded), Value::Object(found)) => {
@@ -174,7 +176,7 @@ fn lacks(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<Stri
     }
 }
 
-/// Puts the store's own revision where what was recorded tells another.
+/// Replaces the recorded revision `then` with the store's current revision `now`, wherever it occurs.
 fn renumber(recorded: &mut Value, then: &Value, now: &Value) {
     match recorded {
         Value::Array(items) => items.iter_mut().for_each(|item| renumber(item, then, now)),
@@ -189,7 +191,7 @@ fn expect_none(release: &Release, when: &str, complaints: &[String]) {
     assert!(complaints.is_empty(), "{} {when}:\n{}", release.0.display(), complaints.join("\n"));
 }
 
-/// A later version may add ready roles, as 0.3.0 adds `on-call`. They are not part of the stored data.
+/// A later version may add built-in roles, as 0.3.0 adds `on-call`. They are not part of the stored data.
 fn drop_newer_ready_roles(recorded: &Value, found: &mut Value) {
     if let (Value::Array(recorded), Some(Value::Array(found))) = (&recorded["roles"], found.get_mut("roles")) {
         found.retain(|role| role["builtin"] != true || recorded.iter().any(|known| known["name"] == role["name"]));
@@ -207,7 +209,7 @@ async fn missing(node: &Node, contents: &Contents) -> Vec<String> {
     complaints
 }
 
-/// Passwords count, and permissions and their limits do; and a request that was made then is not made again.
+/// Checks that the stored passwords and permissions still apply, and that authentication is still on.
 async fn callers_are_known(node: &Node) {
     let http = reqwest::Client::new();
     for (password, key, status) in [
@@ -238,7 +240,7 @@ async fn a_released_data_directory_holds_what_it_held() {
             expect_none(&release, &format!("at the {start} start"), &missing(&node, &contents).await);
             callers_are_known(&node).await;
             requests_are_remembered(&node).await;
-            // Of this version: the second start has its state from there.
+            // Make this version write a snapshot, which the second start then loads.
             let size = signed(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len();
             assert!(size > 1_000, "a snapshot of {size} bytes");
             assert!(node.stop().await.success());
@@ -257,7 +259,7 @@ async fn a_released_backup_is_restored() {
         let node = Node::start_with(&restored(&release.backup()), SERVE).await;
         expect_none(&release, "in a new directory", &missing(&node, &contents).await);
         callers_are_known(&node).await;
-        // A running store goes on above its own revisions.
+        // A running store continues above its own revisions, so the recorded ones need adjusting.
         let node = Node::start().await;
         let backup = std::fs::read(release.backup()).unwrap();
         let answer = signed(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
@@ -272,7 +274,7 @@ async fn a_released_backup_is_restored() {
     }
 }
 
-/// What a version decided, the next must decide alike: members of both apply one log while a cluster is upgraded.
+/// Every version must apply a log the same way, because old and new members share one log during an upgrade.
 #[test]
 fn a_released_log_comes_to_the_same_state() {
     for release in Release::all() {

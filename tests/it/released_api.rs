@@ -1,19 +1,19 @@
-//! What a released `openapi.yaml` has is still in the current one: operations, parameters, statuses, members, values.
-//! Schemas are compared by their names, which are the names of types for whoever generates a client.
+//! Everything in a released `openapi.yaml` must still be in the current one: operations, parameters, statuses, fields
+//! and values. Schemas are compared by name, because generated clients use those names as type names.
 //!
-//! That requests written then still do what they did is tried by `scripts/smoke.sh`, with the document's own lines.
+//! `scripts/smoke.sh` runs the released document's own curl lines, to check that old requests still behave the same.
 
 use crate::released::Release;
 use serde_json::{Value, json};
 
-/// Prose, and what says less than it seems to: a pattern may be another one and take more.
+/// Fields that may differ: prose, and `pattern`, since a changed pattern may simply accept more.
 const MAY_CHANGE: &[&str] = &["info", "description", "summary", "x-curl", "example", "examples", "pattern"];
 
-/// What `new` lacks of `old`. It may have more of everything, and higher limits.
+/// Returns what `old` has and `new` lacks. Additions and higher limits are allowed.
 fn gone(old: &Value, new: &Value, at: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            // A member of an answer may have any name.
+            // A schema property may have any name, even one in `MAY_CHANGE`.
             let compared = |name: &&String| at.ends_with("/properties") || !MAY_CHANGE.contains(&name.as_str());
             let below =
                 |name: &String| gone(&old[name], new.get(name).unwrap_or(&Value::Null), &format!("{at}/{name}"));

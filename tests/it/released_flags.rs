@@ -1,5 +1,5 @@
-//! Every command and flag of a released version is still taken, as it was: with or without a value. Read from what
-//! `--help` prints.
+//! Every command and flag of a released version must still be accepted in the same form, with or without a value. They
+//! are read from the `--help` output.
 
 use crate::released::Release;
 use crate::support::binary;
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-/// Of each command, by its words, its flags as help shows them: `-w, --wait <DURATION>`.
+/// Maps each command to its flags, written as the help shows them: `-w, --wait <DURATION>`.
 pub(crate) type Flags = BTreeMap<String, BTreeSet<String>>;
 
 fn help(binary: &Path, command: &str) -> String {
@@ -16,7 +16,7 @@ fn help(binary: &Path, command: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The first words of the lines below `Commands:`.
+/// Returns the first word of each entry below `Commands:`.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
     // A long description wraps onto lines that are indented further.
@@ -24,24 +24,24 @@ fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     lines.filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next()).filter(|name| *name != "help")
 }
 
-/// What begins a line, less far in than what is said of it.
+/// Returns the flag lines of a help text. They are indented less than their descriptions.
 fn flags(help: &str) -> BTreeSet<String> {
     let lines = help.lines().filter(|line| !line.starts_with("        ")).map(str::trim);
     lines.filter(|line| names(line).next().is_some()).map(str::to_owned).collect()
 }
 
-/// `-w` and `--wait` of `-w, --wait <DURATION>`; nothing of prose.
+/// Returns `-w` and `--wait` for `-w, --wait <DURATION>`, and nothing for a line of prose.
 fn names(flag: &str) -> impl Iterator<Item = &str> {
     let is_name = |word: &&str| word.len() > 1 && word.starts_with('-') && !word.starts_with("---");
     flag.split([',', ' ', '[', '=']).filter(|word| !word.is_empty()).take_while(is_name)
 }
 
-/// `<` if it takes a value, `[` if it may.
+/// Returns `<` if the flag requires a value, and `[` if its value is optional.
 fn value(flag: &str) -> Option<char> {
     flag.chars().find(|letter| matches!(letter, '<' | '['))
 }
 
-/// All commands, and the program itself as ``.
+/// Returns the flags of all commands. The program itself has the empty name.
 pub(crate) fn all(binary: &Path) -> Flags {
     let (mut all, mut pending) = (Flags::new(), vec![String::new()]);
     while let Some(command) = pending.pop() {

@@ -1,7 +1,7 @@
-//! Writes what `released` reads: `tests/released/VERSION` of the version that is about to be released, by a node that
-//! gets some of everything, half of it before the one snapshot in its data directory and half after it.
+//! Writes `tests/released/VERSION` for the version that is about to be released, which `released` later reads. A node
+//! receives some of every kind of data: half before the single snapshot in its data directory, and half after it.
 //!
-//! `TENURE_TEST_BINARY` names the binary, if not the one of the tests.
+//! `TENURE_TEST_BINARY` selects a binary other than the one built for the tests.
 
 use crate::released::{Contents, Release, SERVE, ask, once, restored, shorten, signed};
 use crate::released_flags;
@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 
-/// What is another in every answer, or on every node that a backup is restored onto. Hashes depend on the feature level, which rises by itself; the released log tells
-/// whether they are the same.
+/// Fields that differ between responses, or between nodes that a backup is restored onto. Hashes depend on the feature
+/// level, which rises automatically, so they are compared by replaying the released log instead.
 const FLEETING: &[&str] = &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision"];
 
-/// Root and ann, who are known by their passwords, and what the tests look for by name.
+/// Requests that create root and ann with passwords, and the keys that the tests look up by name.
 const FIRST: &[&str] = &[
     r#"POST /v3/auth/user/add {"name":"root","password":"rootpw"}"#,
     r#"POST /v3/auth/user/grant {"user":"root","role":"root"}"#,
@@ -28,8 +28,8 @@ const FIRST: &[&str] = &[
     "POST /v1/counters/hits?add=42",
 ];
 
-/// Some of everything that is kept; `@` is the half's name, `#` its digit. What has a time to live has it for longer than
-/// the file will be looked at, but for `brief`.
+/// Requests that store some of every kind of data. `@` stands for the half's name, and `#` for its digit. Except for
+/// `brief`, every TTL is longer than the files will be in use.
 const EVERYTHING: &[&str] = &[
     "PUT /v1/kv/@/brief?ttl=1s x",
     "PUT /v1/kv/@/text one",
@@ -109,7 +109,7 @@ fn drop_fleeting(value: &mut Value) {
     }
 }
 
-/// Everything that a node says of what it holds.
+/// Queries everything that a node holds, and returns the responses by request.
 async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
     let at = ask(node, "GET /v1/hash").await;
     let compacted = &at["compacted_revision"];

@@ -1,4 +1,5 @@
-//! SIGHUP: what may change while running does, what may not is named, and a wrong file changes nothing.
+//! SIGHUP applies the settings that can change at run time, and logs those that cannot. An invalid file changes
+//! nothing.
 
 use crate::support::{Data, Node, eventually};
 use serde_json::Value;
@@ -25,7 +26,8 @@ impl Member {
         Self { node, file, _dir: dir }
     }
 
-    /// In one step: a file that is being written is an empty one for a moment.
+    /// Replaces the settings file and sends SIGHUP. It renames, because a file that is being rewritten is briefly
+    /// empty.
     fn reload(&self, settings: &str) {
         let new = self.file.with_extension("new");
         std::fs::write(&new, settings).unwrap();
@@ -37,7 +39,7 @@ impl Member {
         reqwest::get(format!("{}{path}", self.node.url())).await.unwrap().json().await.unwrap()
     }
 
-    /// Value and source by name.
+    /// Returns each setting's value and source, by name.
     async fn settings(&self) -> BTreeMap<String, (String, String)> {
         let config = self.json("/v1/config").await;
         let text = |value: &Value| value.as_str().unwrap().to_owned();
@@ -86,7 +88,7 @@ async fn sighup_applies_what_may_change_and_names_what_may_not() {
     assert_eq!(settings["advertise-client"], url, "the port that was bound");
     assert!(!member.node.log().iter().any(|line| line.contains("advertise-client")), "which did not change");
 
-    // What is gone from the file falls back to its default.
+    // A setting that is removed from the file falls back to its default.
     member.reload("");
     member.said(&["setting changed", "quota-bytes", "3GiB", "2GiB"]).await;
     eventually("the default is in effect", WITHIN, async || {

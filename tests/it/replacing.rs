@@ -1,4 +1,4 @@
-//! One member's bad day: a lost disk, a full one, a restart. Applications should not notice.
+//! One member loses its disk, fills it, or restarts. Applications should not notice.
 
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::ports::free_port;
@@ -46,7 +46,7 @@ async fn a_lost_disk_is_replaced_by_the_commands_as_printed() {
     cluster.kill(2);
     cluster.wipe(2);
     cluster.ready(&[0, 1]).await;
-    // An attempt that is given up leaves three voters, and the next one goes on from there.
+    // An abandoned attempt leaves three voters, and the next attempt resumes from there.
     assert!(run("member replace n3 --wait 1s").error.contains("run this command again"));
     assert_eq!(list_voters().len(), 3);
 
@@ -98,7 +98,7 @@ async fn an_empty_store_at_a_members_address_stops_serving() {
     cluster.launch_typed(2, "tenure serve", "");
     cluster.ready(&[2]).await;
     let watch = reqwest::get(format!("http://{}/v1/watch?prefix=a", cluster.client_address(2))).await.unwrap();
-    // One member is enough to tell it, also without a quorum.
+    // One member is enough to tell the empty store about the cluster, even without a quorum.
     cluster.resume(0);
     assert!(tokio::time::timeout(LONG, watch.bytes()).await.is_ok(), "its watchers are cut off");
     for _ in ["this run", "the next run"] {
@@ -169,7 +169,7 @@ async fn writes_are_taken_everywhere_while_a_majority_has_room() {
             }
         }
     }
-    // Now every write would need the low disk.
+    // Every quorum now includes the member that is low on disk space.
     cluster.kill(1);
     wait_for_alarms(&cluster, 0, full).await;
     cluster.ready(&[0, 2]).await;

@@ -1,5 +1,5 @@
-//! What the API promises beyond its shapes: conditions under contention, at-most-once, pages of one
-//! revision, waits that wake and end, and answers that survive the process.
+//! The REST API's guarantees beyond its schemas: conditions under contention, at-most-once writes, pages from one
+//! revision, waits that wake up and time out, and acknowledged writes that survive a restart.
 
 use crate::support::{Data, Node};
 use futures_util::future::join_all;
@@ -120,7 +120,7 @@ async fn a_repeated_request_happens_once() {
     assert_eq!(api.json("/v1/counters/visits").await["value"], json!(5));
     let request = api.request("POST", "/v1/counters/visits?add=6").header("idempotency-key", "visit-1");
     assert_eq!(request.send().await.unwrap().status(), StatusCode::UNPROCESSABLE_ENTITY);
-    // A large answer is kept as its outcome only, and still makes sense.
+    // Only the outcome of a large response is stored, and the replay is still meaningful.
     api.put("large", &"x".repeat(10_000)).await;
     let put = || api.request("PUT", "/v1/kv/large?prev").header("idempotency-key", "large-1").body("y").send();
     assert!(put().await.unwrap().json::<Value>().await.unwrap()["previous"].is_object());
@@ -190,7 +190,7 @@ async fn what_is_exported_can_be_imported() {
         let request = api.request("POST", &format!("/v1/import{query}")).header("content-type", "application/x-ndjson");
         request.body(body).send().await.unwrap()
     };
-    // More than one transaction holds, with the same key again and again.
+    // More lines than fit into one transaction, with repeated keys.
     let many: String = (0..700).map(|n| format!("{{\"key\":\"e/{}\",\"value\":\"{n}\"}}\n", n % 350)).collect();
     let imported: Value = import("", many).await.json().await.unwrap();
     assert_eq!((&imported["imported"], &imported["skipped"]), (&json!(700), &json!(0)));
@@ -219,7 +219,7 @@ async fn what_is_exported_can_be_imported() {
     assert_eq!(problem["imported"], count);
 }
 
-/// What was to vanish vanishes: with its lease where that lives, by a TTL of its own otherwise.
+/// Imported keys still expire: with their lease if it exists, and otherwise with a TTL of their own.
 #[tokio::test(flavor = "multi_thread")]
 async fn leases_and_ttls_are_carried_over() {
     let api = Api::start().await;
@@ -240,7 +240,7 @@ async fn leases_and_ttls_are_carried_over() {
     let (own, before) = (api.json("/v1/ttl/copy/t/own").await, api.json("/v1/ttl/t/own").await);
     assert_eq!(own["ttl_ms"], json!(40_000));
     assert_ne!(own["lease"], before["lease"], "a lease of one key is not shared with its copy");
-    // Its lease is gone: the entry gets the TTL that the lease had.
+    // The lease is gone, so the entry gets the TTL that the lease had.
     api.request("DELETE", "/v1/leases/fa").send().await.unwrap();
     assert_eq!(import("?prefix=late/", export).await.1["imported"], json!(2));
     let late = api.json("/v1/ttl/late/t/shared").await;
@@ -292,7 +292,7 @@ async fn shutdown_ends_waits_and_leaves_cleanly() {
     .await;
     let status = api.node.stop().await;
     assert!(status.success(), "{status}");
-    // Told so, or cut off with the connection: but not left hanging.
+    // The wait gets a 503 or a closed connection, but must not hang.
     if let Ok(answer) = waiting.await.unwrap() {
         assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
     }
@@ -444,7 +444,7 @@ async fn metrics_say_what_the_store_holds() {
     assert!(metric("tenure_store_logical_bytes") > 200);
 }
 
-/// A list may come on several lines, and what changes by itself has no strong tag.
+/// A list header may be split over several lines, and a response that changes over time has a weak ETag.
 #[tokio::test(flavor = "multi_thread")]
 async fn conditions_and_tags_are_those_of_http() {
     let api = Api::start().await;
@@ -462,7 +462,7 @@ async fn conditions_and_tags_are_those_of_http() {
     assert_eq!(api.get("/v1/kv/plain?format=json").await.headers()["etag"], "\"2\"");
     let weak = api.get("/v1/kv/timed?format=json").await.headers()["etag"].clone();
     assert_eq!(weak, "W/\"3\"");
-    // It names the entry all the same.
+    // The weak ETag still matches the entry.
     let put = api.request("PUT", "/v1/kv/timed").header("if-match", weak).body("2").send().await.unwrap();
     assert_eq!(put.status(), StatusCode::OK);
 

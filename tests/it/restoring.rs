@@ -1,4 +1,5 @@
-//! Restoring a cluster as operators do it: by etcd's runbook, by that of 0.2.0, with members away, and with mistakes.
+//! Restoring a cluster as operators do it: with etcd's runbook, with the 0.2.0 runbook, with members missing, and with
+//! mistakes.
 
 use crate::support::eventually;
 use crate::support::members::Cluster;
@@ -63,7 +64,8 @@ fn etcdutl_flags(cluster: &Cluster, member: usize) -> String {
     )
 }
 
-/// Checks that all three vote in one cluster, which has the backup and outlives its leader.
+/// Checks that all three members are voters of one cluster, which holds the backup's data and survives the loss of its
+/// leader.
 async fn assert_one_cluster(cluster: &mut Cluster) {
     cluster.ready(&ALL).await;
     eventually("three voters", PATIENCE, async || run(cluster, 0, "member ls").out.matches("voter").count() == 3).await;
@@ -83,7 +85,7 @@ async fn the_runbook_of_etcd_gives_one_cluster_once_a_majority_has_met() {
     for (member, backup) in ["old", "new", "new"].into_iter().enumerate() {
         restore(&cluster, member, backup, &etcdutl_flags(&cluster, member)).exits(0);
     }
-    // Two members with different backups are no majority, however long they wait.
+    // Two members with different backups do not form a majority, however long they wait.
     [0, 1].into_iter().for_each(|member| cluster.relaunch(member));
     wait_for_log(&cluster, 1, "was restored from another backup").await;
     tokio::time::sleep(Duration::from_secs(4)).await;
@@ -187,7 +189,7 @@ async fn a_member_that_was_away_catches_up_with_a_restore() {
     cluster.restart(2).await;
     cluster.one_hash(&ALL).await;
 
-    // It restarts with the entry committed, but with neither the backup's file nor a snapshot behind it.
+    // The member restarts with the restore entry committed, but without the backup file or a later snapshot.
     run(&cluster, 2, "put after yes").exits(0);
     cluster.terminate(2).await;
     std::fs::remove_dir_all(cluster.data_dir(2).join("snapshot")).unwrap();
@@ -199,7 +201,7 @@ async fn a_member_that_was_away_catches_up_with_a_restore() {
 async fn recover_works_right_after_a_restore_and_others_can_join() {
     let mut cluster = Cluster::start(1, &[]).await;
     back_up(&cluster).await;
-    // Saving has made snapshots, behind which the log would be purged.
+    // Start afresh: saving the backups created snapshots, which would let the log be purged.
     cluster.kill(0);
     cluster.wipe(0);
     cluster.restart(0).await;
@@ -207,7 +209,7 @@ async fn recover_works_right_after_a_restore_and_others_can_join() {
     run(&cluster, 0, &format!("snapshot restore {} --confirm tenure", path(&cluster, "new"))).exits(0);
     run(&cluster, 0, "put after yes --ttl 1h").exits(0);
     cluster.kill(0);
-    // The kill came before the snapshot that follows a restore.
+    // Simulate a kill before the snapshot that follows a restore.
     for file in std::fs::read_dir(cluster.data_dir(0).join("snapshot")).unwrap() {
         let file = file.unwrap().path();
         if file.extension().is_some_and(|extension| extension == "snap") {

@@ -1,5 +1,5 @@
-//! Services that come and go, by driving the real binary against real members: what is registered while a server runs and
-//! answers, and files that follow it.
+//! Service registration and discovery, with the real binary against real members. An instance stays registered while
+//! its server runs and passes its check, and generated files follow the registrations.
 
 use crate::support::members::{Client, Cluster};
 use crate::support::run::tenure;
@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 const SOON: Duration = Duration::from_secs(30);
-/// Of leases that must not be what ends anything here.
+/// A TTL so long that no lease expires during a test.
 const LONG: &str = "10m";
 
 struct Bench {
@@ -58,7 +58,7 @@ impl Bench {
     }
 }
 
-/// A command of the program, and what it says.
+/// A running `tenure` command, and the file that holds its output.
 struct Running {
     child: Child,
     said: PathBuf,
@@ -86,7 +86,7 @@ impl Running {
         eventually(text, SOON, async || self.said().contains(text)).await;
     }
 
-    /// Its exit code; -1 if it was killed.
+    /// Waits for the exit, and returns the exit code, or -1 if the process was killed.
     async fn ended(mut self) -> i32 {
         let mut status = None;
         eventually("it ends", SOON, async || {
@@ -100,7 +100,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Its guard ends what it runs.
+        // The guard process then stops the wrapped command.
         drop(self.child.kill());
         drop(self.child.wait());
         if std::thread::panicking() {
@@ -109,7 +109,7 @@ impl Drop for Running {
     }
 }
 
-/// A server for `sh -c`, which notes its number.
+/// Returns a script for `sh -c` that acts as a server and writes its process id to `pid`.
 fn server(pid: &Path) -> String {
     format!("echo $$ >{0}.new; mv {0}.new {0}; exec sleep 1000", pid.display())
 }
@@ -121,7 +121,7 @@ async fn pid(file: &Path) -> Pid {
     Pid::from_raw(pid).unwrap()
 }
 
-/// An HTTP server that answers with a status of our choice; with 0 it does not answer at all.
+/// Starts an HTTP server that responds with a status that the test can change. With 0, it does not respond at all.
 async fn answering(status: u16) -> (String, Arc<AtomicU16>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (url, status) = (format!("http://{}", listener.local_addr().unwrap()), Arc::new(AtomicU16::new(status)));
@@ -155,7 +155,7 @@ async fn an_instance_is_there_while_its_server_runs() {
         let meta = ["--meta", "version=1.4", "--meta", "note=a=\"b\"; }"];
         bench.register(&[&["web/1", "http://10.0.0.7:8080"], &meta[..], &["--", "sh", "-c", &script]].concat())
     };
-    // Killed itself.
+    // The server itself is killed.
     let running = start();
     let server = pid(&file).await;
     let value: Value = serde_json::from_str(&bench.client.get(key).await.unwrap()).unwrap();
@@ -164,19 +164,19 @@ async fn an_instance_is_there_while_its_server_runs() {
     kill_process(server, Signal::KILL).unwrap();
     assert_eq!(running.ended().await, 137);
     assert_eq!(bench.client.get(key).await, None);
-    // Told to end by way of the wrapper.
+    // The server is stopped through the wrapper.
     let running = start();
     pid(&file).await;
     running.signal(Signal::TERM);
     assert_eq!(running.ended().await, 143);
     assert_eq!(bench.client.get(key).await, None);
-    // With a wrapper that is killed the server ends, and its lease of ten minutes, too.
+    // Killing the wrapper ends the server, and its ten-minute lease too.
     let mut running = start();
     let server = pid(&file).await;
     running.child.kill().unwrap();
     bench.is_gone(key).await;
     eventually("the server is stopped", SOON, async || test_kill_process(server).is_err()).await;
-    // A restart at once does not fail, whether or not a member has noticed the end of the former one.
+    // An immediate restart succeeds, whether or not a member has noticed that the previous instance ended.
     for _ in 0..3 {
         let mut running = start();
         pid(&file).await;
@@ -196,14 +196,14 @@ async fn a_living_instance_keeps_its_name_and_a_crashed_one_does_not() {
     bench.is_there("services/web/1").await;
     let ran = tenure(bench.node.address(), &["register", "web/1", "10.0.0.8:80", "--", "echo", "never"]).exits(5);
     assert!(ran.out.is_empty() && ran.error.contains("web/1 is registered already"), "{}{}", ran.out, ran.error);
-    // One that is to wait is there once the first has gone.
+    // An instance started with `--wait` registers once the first one has gone.
     let next = bench.register(&["web/1", "10.0.0.8:80", "--wait", "1m"]);
     next.says("waiting until that ends").await;
     first.signal(Signal::INT);
     let has_changed = async || bench.client.get("services/web/1").await.is_some_and(|value| value.contains("0.0.8:80"));
     eventually("the next one has the name", SOON, has_changed).await;
     first.child.wait().unwrap();
-    // It dies with the only member that could notice: its lease lives on for minutes.
+    // The instance dies together with the only member that could notice, so its lease lives on for minutes.
     bench.node.kill();
     drop(next);
     bench.node = bench.node.restart().await;
@@ -212,13 +212,13 @@ async fn a_living_instance_keeps_its_name_and_a_crashed_one_does_not() {
     let ran = tenure(bench.node.address(), &["register", "web/1", "--try", "--", "echo", "runs"]).exits(0);
     assert_eq!(ran.out, "runs\n");
     assert_eq!(bench.client.get("services/web/1").await, None);
-    // Of one on another host nobody knows whether it lives, until its lease has ended.
+    // An instance on another host may still be alive, so the new one has to wait until that lease ends.
     tenure(bench.node.address(), &["lease", "grant", "3s", "--id", "b1"]).exits(0);
     bench.put("services/web/1?lease=b1", "10.0.0.9:80").await;
     tenure(bench.node.address(), &["register", "web/1", "--try", "--", "echo", "never"]).exits(5);
     let ran = tenure(bench.node.address(), &["register", "web/1", "--", "echo", "runs"]).exits(0);
     assert!(ran.out == "runs\n" && ran.error.contains("waiting until that ends, at most 18 s"), "{}", ran.error);
-    // What somebody has put there without a lease is not waited for.
+    // `register` does not wait for a key that was written without a lease.
     bench.put("services/web/1", "10.0.0.9:80").await;
     let ran = tenure(bench.node.address(), &["register", "web/1", "--wait", "1m"]).exits(5);
     assert!(ran.error.contains("tenure del services/web/1"), "{}", ran.error);
@@ -229,7 +229,7 @@ async fn an_instance_is_there_while_its_check_passes() {
     let bench = Bench::start().await;
     let (url, status) = answering(503).await;
     let check = format!("{url}/health?deep");
-    // Renewals of so short a lease must go on beside checks that take longer.
+    // The short lease must keep being renewed during checks that take longer than its TTL.
     let times = ["--ttl", "2s", "--every", "100ms", "--check-timeout", "3s"];
     let running = bench.run(&[&["register", "web/1", &url, "--check", &check], &times[..]].concat());
     running.says("is not registered, its check fails: status 503").await;
@@ -241,7 +241,7 @@ async fn an_instance_is_there_while_its_check_passes() {
         bench.is_gone("services/web/1").await;
     }
     running.says("no answer within 3s").await;
-    // A connection is enough for this one, and its failures do not count at once.
+    // A TCP check needs only a connection, and this one must fail three times before it counts.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = format!("tcp://{}", listener.local_addr().unwrap());
     let check = ["--check", &at, "--every", "100ms", "--failures", "3"];
@@ -256,7 +256,7 @@ async fn an_instance_is_there_while_its_check_passes() {
     }
 }
 
-/// The store knows nothing of it any more when the server hears that it is to end.
+/// The instance is deregistered before its server receives the signal to stop.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_instance_leaves_before_its_server_is_told_to_end() {
     let bench = Bench::start().await;
@@ -278,7 +278,7 @@ async fn an_instance_leaves_before_its_server_is_told_to_end() {
 async fn an_instance_stays_when_members_go() {
     let mut cluster = Cluster::start(3, &[]).await;
     let folder = tempfile::tempdir().unwrap();
-    // Of two, so that it is known who has it when the other is gone.
+    // Use two endpoints, so that it is clear which member holds the lease once the other is gone.
     let endpoints = [0, 1].map(|member| cluster.client_address(member)).join(",");
     let _running = Running::start(&endpoints, &["register", "web/1", "h:1"], &folder.path().join("said"));
     let (key, client) = ("services/web/1", cluster.client(2));
@@ -288,7 +288,7 @@ async fn an_instance_stays_when_members_go() {
         Some(answer.json::<Value>().await.ok()?["lease"].as_str()?.to_owned())
     };
     let first = lease().await.unwrap();
-    // Whoever holds the lease for it is killed: another does, before the TTL is over.
+    // Kill the member that holds the lease. Another member takes over before the TTL expires.
     cluster.kill(0);
     let mut second = String::new();
     eventually("another member holds it", SOON, async || {
@@ -298,7 +298,7 @@ async fn an_instance_stays_when_members_go() {
     .await;
     cluster.restart(0).await;
     cluster.ready(&[0, 1, 2]).await;
-    // One that stands still is left in time, too.
+    // The command also fails over in time from a paused member.
     cluster.pause(1);
     eventually("it is held elsewhere", SOON, async || lease().await.is_some_and(|lease| lease != second)).await;
     cluster.resume(1);
@@ -319,14 +319,14 @@ async fn keys_are_there_while_a_command_runs() {
     eventually("the command runs", SOON, async || file.exists()).await;
     let lease = std::fs::read_to_string(&file).unwrap().trim().to_owned();
     assert_eq!(bench.client.get("a/1").await.unwrap(), "x=\"1\"");
-    // Somebody ends it: the command's lease is there again, under its name.
+    // If the lease is revoked, the command recreates it with the same id.
     assert_eq!(bench.client.answer("DELETE", &format!("/v1/leases/{lease}"), "").await.status(), 200);
     bench.is_there("a/2").await;
     let again: Value = bench.client.answer("GET", "/v1/kv/a/1?format=json", "").await.json().await.unwrap();
     assert_eq!(again["lease"], lease);
     running.child.kill().unwrap();
     bench.is_gone("a/1").await;
-    // A lease that was there before keeps what it has, and with --keep also afterwards.
+    // An existing lease can be held too. With `--keep`, it and its keys outlive the command.
     let run = |arguments: &[&str]| tenure(bench.node.address(), arguments);
     run(&["lease", "grant", "1m", "--id", "a1"]).exits(0);
     run(&["lease", "hold", "a1", "--keep", "--put", "b=1", "--", "sh", "-c", "exit 3"]).exits(3);
@@ -365,7 +365,7 @@ async fn instances_are_listed_in_every_form() {
     assert_eq!((&all["items"][1]["host"], &all["items"][1]["port"]), (&json!("[::1]"), &json!(80)));
     assert_eq!(run(&["web", "webapp", "-o", "ndjson"]).out.lines().count(), 3);
     assert_eq!(run(&["nobody", "-o", "value"]).out, "");
-    // And as they come and go.
+    // `--watch` reports instances as they come and go.
     let running = bench.run(&["discover", "webapp", "--watch", "-o", "ndjson"]);
     running.says(r#"{"type":"here","name":"webapp","instance":"1","address":"10.0.0.1:80","#).await;
     bench.put("services/webapp/1", "10.0.0.2:80").await;
@@ -376,7 +376,7 @@ async fn instances_are_listed_in_every_form() {
     assert_eq!(running.ended().await, 130);
 }
 
-/// What the page about services gives for nginx and HAProxy, filled with what their configuration must be.
+/// The nginx and HAProxy templates in `docs/services.md` render to the expected configuration.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_documented_templates_are_filled() {
     let bench = Bench::start().await;
@@ -404,7 +404,7 @@ async fn the_documented_templates_are_filled() {
 async fn a_file_follows_and_keeps_what_it_has_through_errors_and_outages() {
     let data = Data::fresh();
     let mut bench = Bench::start().await;
-    // At a port that is the same after a restart.
+    // Use a port that stays the same after a restart.
     let port = crate::support::ports::free_port();
     let listen = ["--listen-client".to_owned(), format!("127.0.0.1:{port}")];
     let serve = async || Node::start_with(&data, &listen.each_ref().map(String::as_str)).await;
@@ -416,7 +416,7 @@ async fn a_file_follows_and_keeps_what_it_has_through_errors_and_outages() {
     std::fs::write(&file, "former").unwrap();
     std::fs::set_permissions(&file, PermissionsExt::from_mode(0o640)).unwrap();
     bench.put("services/web/1", r#"{"address":"a:1","meta":{"note":"say \"hi\"; }\n{{ 1 }} \\ ü"}}"#).await;
-    // It fails the first time that it is told.
+    // The reload command fails on its first run.
     let script = format!("echo told >>{0}; test $(wc -l <{0}) != 1", told.display());
     let paths = [&template, &file].map(|path| path.to_str().unwrap());
     let arguments = ["discover", "web", "--template", paths[0], "--to", paths[1], "--debounce", "50ms"];
@@ -432,7 +432,7 @@ async fn a_file_follows_and_keeps_what_it_has_through_errors_and_outages() {
     };
     is_told(2).await;
     assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
-    // The next change makes no other text: the same file stays. The one after it comes with an error in the template.
+    // The next two changes come with errors in the template, so the file must stay untouched.
     let inode = std::fs::metadata(&file).unwrap().ino();
     std::fs::write(&template, format!("{text}{{{{ services.wbe }}}}\n")).unwrap();
     bench.put("services/web/2", r#"{"address":"b:1","meta":{"note":"2"}}"#).await;
@@ -448,7 +448,7 @@ async fn a_file_follows_and_keeps_what_it_has_through_errors_and_outages() {
     let both = format!("{first}b \"2\"\n");
     has(&both).await;
     is_told(3).await;
-    // An outage is no empty list.
+    // An outage must not be treated as an empty list.
     bench.node.kill();
     running.says("no member answers, what is known stays").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), both);
@@ -471,7 +471,7 @@ async fn a_program_is_signalled_and_too_few_instances_change_nothing() {
     let paths = [&template, &file, &number].map(|path| path.to_str().unwrap());
     let arguments = ["discover", "web", "--template", paths[0], "--to", paths[1], "--debounce", "50ms", "--at-least"];
     let running = bench.run(&[&arguments[..], &["1", "--signal", "HUP", "--pid-file", paths[2]]].concat());
-    // Nobody is there yet.
+    // The process to signal does not exist yet.
     running.says("trying again").await;
     let script = format!(
         "trap 'echo told >>{0}' HUP; echo $$ >{1}.new; mv {1}.new {1}; while :; do sleep 0.02; done",

@@ -1,7 +1,7 @@
-//! Leases, locks and elections on three real processes whose leader is killed, moved, stands still or is cut off:
-//! no lease ends early or stays too long, no update under a fence is lost, and tokens only grow.
+//! Leases, locks and elections on three real processes whose leader is killed, moved, paused or partitioned. No lease
+//! may expire early or much too late, no fenced update may be lost, and fencing tokens must only grow.
 //!
-//! `TENURE_LEADER_CHANGES`, `TENURE_LOCK_ROUNDS` and `TENURE_STALL_SECONDS` ask for more than the short forms.
+//! `TENURE_LEADER_CHANGES`, `TENURE_LOCK_ROUNDS` and `TENURE_STALL_SECONDS` scale the tests beyond their short forms.
 
 use crate::support::eventually;
 use crate::support::members::Cluster;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 const MEMBERS: usize = 3;
 const LONG: Duration = Duration::from_secs(90);
-/// Of one call, so that a member that stands still costs little.
+/// The timeout of one call. It is short, so that a paused member costs little time.
 const CALL: Duration = Duration::from_secs(1);
 
 fn http(timeout: Duration) -> reqwest::Client {
@@ -26,7 +26,8 @@ fn urls(cluster: &Cluster) -> Vec<String> {
     (0..MEMBERS).map(|member| format!("http://{}", cluster.client_address(member))).collect()
 }
 
-/// A member that answers after whoever led before may lead no more.
+/// Forces a leader change by a transfer, kill, pause or partition, depending on `way`. Returns once all members are
+/// ready.
 async fn change_leader(cluster: &mut Cluster, way: usize) {
     let leader = cluster.leader().await;
     match way % 4 {
@@ -62,7 +63,7 @@ async fn change_leader(cluster: &mut Cluster, way: usize) {
     cluster.ready(&[0, 1, 2]).await;
 }
 
-/// What a client knows of its lease: until when it lives, by the client's own clock.
+/// What a client knows about its lease's lifetime, by the client's own clock.
 #[derive(Debug, Clone, Copy)]
 struct Promise {
     /// When the last acknowledged renewal was sent.
@@ -71,7 +72,7 @@ struct Promise {
 
 const TTL: Duration = Duration::from_secs(10);
 
-/// Keeps one lease alive through whoever answers.
+/// Keeps one lease alive, trying the members in turn.
 async fn keeper(id: usize, urls: Vec<String>, stop: Arc<AtomicBool>, renewals: Arc<AtomicUsize>) -> Promise {
     let http = http(CALL);
     let begun = Instant::now();
@@ -86,7 +87,7 @@ async fn keeper(id: usize, urls: Vec<String>, stop: Arc<AtomicBool>, renewals: A
         };
         match (request.send().await.map(|answer| answer.status().as_u16()), promise) {
             (Ok(201), None) => promise = Some(Promise { sent }),
-            // A grant whose first answer was lost: it is there since then.
+            // The response to an earlier grant was lost, so count the lease's time from the first attempt.
             (Ok(409), None) => promise = Some(Promise { sent: begun }),
             (Ok(200 | 201), Some(_)) if !attached => attached = true,
             (Ok(200), Some(_)) => {
@@ -108,8 +109,8 @@ async fn keeper(id: usize, urls: Vec<String>, stop: Arc<AtomicBool>, renewals: A
     promise.unwrap()
 }
 
-/// P9: kept alive through changes of leader, no lease ends; let go, none ends before its TTL and all are gone soon
-/// after it.
+/// No lease expires while it is kept alive across leader changes. Once renewals stop, none expires before its TTL, and
+/// all expire soon after it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn leases_that_are_kept_alive_outlive_every_leader() {
@@ -138,7 +139,7 @@ async fn leases_that_are_kept_alive_outlive_every_leader() {
     }
     let client = cluster.client(0);
     let last = promises.iter().map(|promise| promise.sent).max().unwrap();
-    // The oracle's bound with the default election timeout, and what a busy machine adds.
+    // The oracle's bound for the default election timeout, plus a margin for a busy machine.
     let bound = last + TTL + Duration::from_millis(2 * 600 + 1000) + Duration::from_secs(8);
     let mut latest = Duration::ZERO;
     loop {
@@ -162,11 +163,11 @@ async fn leases_that_are_kept_alive_outlive_every_leader() {
     );
 }
 
-/// Delays every flush of a process until it is let go.
+/// Delays every flush of a process until this is dropped.
 struct Stall(std::process::Child);
 
 impl Stall {
-    /// `None` where no process can be traced.
+    /// Attaches strace to the process. Returns `None` if tracing is not possible.
     fn of(pid: u32) -> Option<Self> {
         use std::io::BufRead;
         let mut strace = std::process::Command::new("strace");
@@ -198,7 +199,7 @@ impl Drop for Stall {
     }
 }
 
-/// A leader whose disk does not answer gives the lead away within two seconds, and no lease that is kept alive ends.
+/// A leader whose disk stalls transfers leadership within two seconds, and no lease that is kept alive expires.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_leader_whose_disk_stands_still_takes_no_lease_with_it() {
@@ -221,7 +222,7 @@ async fn a_leader_whose_disk_stands_still_takes_no_lease_with_it() {
         return skipped("a stalled disk", "strace is not installed or cannot attach");
     };
     let (other, began) = (cluster.client((leader + 1) % MEMBERS), Instant::now());
-    // Something to flush.
+    // Give the leader something to flush.
     let writer = cluster.client((leader + 2) % MEMBERS);
     let write = tokio::spawn(async move { writer.put("beside", "x").await });
     let former = format!("n{}", leader + 1);
@@ -254,9 +255,9 @@ async fn a_leader_whose_disk_stands_still_takes_no_lease_with_it() {
 
 #[derive(Debug, Clone, Copy)]
 struct Kind {
-    /// Of the routes.
+    /// The path segment of this kind's routes.
     root: &'static str,
-    /// Before a name in a fence.
+    /// The prefix before the name in a fence.
     fence: &'static str,
     asks: &'static str,
 }
@@ -264,7 +265,7 @@ struct Kind {
 const LOCK: Kind = Kind { root: "locks", fence: "", asks: "ttl=2s&wait=5s" };
 const ELECTION: Kind = Kind { root: "elections", fence: "election:", asks: "ttl=2s&wait=5s&value=me" };
 
-/// What contenders agree on.
+/// Counters and tokens that all contenders share.
 #[derive(Debug, Default)]
 struct Arena {
     grants: AtomicUsize,
@@ -274,15 +275,15 @@ struct Arena {
 }
 
 impl Arena {
-    /// A run goes on for up to ten times its rounds until a write was accepted and one was fenced off: faults can keep
-    /// both from happening.
+    /// Returns whether the run is over. It continues for up to ten times `rounds` until one write was accepted and one
+    /// was fenced off, because faults can prevent both.
     fn is_done(&self, rounds: usize) -> bool {
         let has_both = self.written.load(Ordering::SeqCst) > 0 && self.refused.load(Ordering::SeqCst) > 0;
         self.grants.load(Ordering::SeqCst) >= if has_both { rounds } else { 10 * rounds }
     }
 }
 
-/// Waits until a claim has ended, or nobody can say for long.
+/// Waits until a claim has ended, for at most 20 seconds.
 async fn gone(http: &reqwest::Client, url: &str) {
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(20) {
@@ -293,7 +294,8 @@ async fn gone(http: &reqwest::Client, url: &str) {
     }
 }
 
-/// Claims, reads, sometimes sleeps through its TTL, and writes one more under its fence.
+/// Repeatedly takes the claim, reads a counter and writes it back incremented, under the fence. Sometimes it sleeps
+/// past its TTL before the write.
 async fn contend(kind: Kind, urls: Vec<String>, rounds: usize, arena: Arc<Arena>) {
     let (http, patient) = (http(CALL), http(Duration::from_secs(8)));
     while !arena.is_done(rounds) {
@@ -307,7 +309,7 @@ async fn contend(kind: Kind, urls: Vec<String>, rounds: usize, arena: Arc<Arena>
         let token = claim["token"].as_i64().unwrap();
         let grant = arena.grants.fetch_add(1, Ordering::SeqCst);
         arena.tokens.lock().unwrap().push(token);
-        // Each leader gives the claim its whole TTL anew, so only who looks knows that it has gone.
+        // Each new leader restarts the claim's TTL, so polling is the only way to know that it has expired.
         if grant % 6 == 5 {
             gone(&http, &format!("{url}/v1/{}/x/claims/{}", kind.root, claim["lease"].as_str().unwrap())).await;
         }
@@ -335,19 +337,19 @@ async fn contend(kind: Kind, urls: Vec<String>, rounds: usize, arena: Arc<Arena>
                     fenced = true;
                     break;
                 }
-                // What became of it is found out by whoever reads next.
+                // The outcome is unknown. The next read will show it.
                 _ => break,
             }
         }
         if !fenced && rand::rng().random_bool(0.8) {
             let lease = claim["lease"].as_str().unwrap();
-            // Otherwise the TTL gives it up.
+            // If the release fails, the claim expires with its TTL.
             http.delete(format!("{url}/v1/{}/x/claims/{lease}", kind.root)).send().await.ok();
         }
     }
 }
 
-/// P10: each accepted write continues the one before it, and tokens never go back.
+/// Checks that each accepted write builds on the previous one, and that fencing tokens never decrease.
 async fn exclusion(kind: Kind) {
     let rounds = size("TENURE_LOCK_ROUNDS", 8, 25);
     let mut cluster = Cluster::linked(MEMBERS, &[]).await;

@@ -1,5 +1,5 @@
-//! Clients that ask for much and take little: what waits for them is bounded by `--admission-bytes` through every API,
-//! who comes beyond that is refused, and whoever asks how the member is gets an answer meanwhile.
+//! Clients that request a lot and read little. `--admission-bytes` bounds the data buffered for them in every API,
+//! further requests are refused, and health checks still get a response.
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
@@ -18,11 +18,11 @@ const BUDGET: &str = "16MiB";
 const VALUES: usize = 8;
 const VALUE_BYTES: usize = 1 << 20;
 const READERS: usize = 24;
-/// The budget, what every connection holds beside it, and what the allocator keeps.
+/// The allowed memory growth: the budget, plus per-connection buffers and what the allocator retains.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 const WAIT: Duration = Duration::from_secs(20);
 
-/// A connection that has taken the status of its answer, and no more than fits into the smallest buffer.
+/// Sends a request with a tiny receive buffer and reads only the status. Returns the status and the open connection.
 async fn begin(node: &Node, request: &str) -> (u16, TcpStream) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
@@ -37,7 +37,8 @@ fn post(path: &str, body: &str) -> String {
     format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
-/// A range over gRPC whose client opens its window for no more than a beginning; the status with which it was refused.
+/// Starts a gRPC range with a small flow-control window. Returns the gRPC status if the call was refused, and the
+/// response.
 async fn begin_grpc(node: &Node) -> (Option<String>, hyper::Response<Incoming>) {
     let stream = TcpStream::connect(node.address()).await.unwrap();
     let mut client = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
@@ -57,7 +58,7 @@ async fn begin_grpc(node: &Node) -> (Option<String>, hyper::Response<Incoming>) 
     (status, answer)
 }
 
-/// Some were answered, the others refused, and the member holds little more than it may.
+/// Checks that some readers were served, the rest were refused, and the member's memory stayed near the budget.
 fn check(form: &str, answered: usize, refused: usize, grown: u64) {
     assert!(answered > 0 && answered + refused == READERS, "{form}: {answered} answered, {refused} refused");
     assert!(refused >= READERS / 2, "{form}: {answered} answered at once");
@@ -106,8 +107,8 @@ async fn what_slow_readers_do_not_take_is_bounded_through_every_api() {
     eventually("the budget is free again", WAIT, async || begin_grpc(&node).await.0.is_none()).await;
 }
 
-/// A long range is read with others' turns in between, and yet is what there was at one revision, though that may
-/// be compacted meanwhile.
+/// A long range read is interleaved with other requests. It must still show one revision, even if that is compacted in
+/// the meantime.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn a_long_range_is_whole_whatever_happens_while_it_is_read() {

@@ -1,5 +1,5 @@
-//! Who watches over a member is told the truth: systemd by its protocol, and Kubernetes by `/livez`, also while the
-//! member waits for others.
+//! A member reports its status accurately: to systemd through the notify protocol, and to Kubernetes through `/livez`,
+//! even while it waits for other members.
 
 use crate::support::eventually;
 use crate::support::ports::free_port;
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Killed when dropped.
+/// A member process that is killed on drop.
 struct Member {
     child: Child,
     url: String,

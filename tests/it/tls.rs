@@ -1,5 +1,5 @@
-//! TLS for clients, with the certificates that `tenure cert` makes: who gets in, as whom, and how everything about it is
-//! changed while clients work.
+//! Client TLS with certificates from `tenure cert`: which clients are admitted, as which user, and how the whole
+//! configuration can change under load.
 
 use crate::support::members::Cluster;
 use crate::support::{Data, Node, binary, eventually};
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 const WITHIN: Duration = Duration::from_secs(20);
 
-/// An authority's directory.
+/// A CA's directory.
 #[derive(Clone)]
 pub(crate) struct Office(Arc<TempDir>);
 
@@ -72,7 +72,7 @@ fn client(addresses: &[String], files: &ClientFiles) -> Client {
     Client::new(Options { endpoints, timeout, send_timeout: false, credentials, namespace: None }).unwrap()
 }
 
-/// Clients that read and write one after the other, and must not notice anything.
+/// Clients that alternate writes and reads. None of their requests may fail.
 struct Load {
     stop: CancellationToken,
     done: Arc<AtomicU64>,
@@ -103,7 +103,7 @@ impl Load {
         Self { stop, done, clients }
     }
 
-    /// So many more requests.
+    /// Waits until the clients have made more than 20 further writes.
     async fn goes_on(&self) {
         let before = self.done.load(Ordering::Relaxed);
         eventually("clients work", WITHIN, async || self.done.load(Ordering::Relaxed) > before + 20).await;
@@ -118,7 +118,7 @@ impl Load {
     }
 }
 
-/// What etcd's gateway says to who shows this.
+/// Calls etcd's JSON gateway with this client, and returns the response.
 async fn called(client: &Client, path: &str, body: Value) -> Value {
     let request = Request::new(Method::Post, format!("/v3/{path}")).body(text(&body.to_string()));
     client.send(&request).await.unwrap_or_else(|error| panic!("{path}: {error}")).json().unwrap()
@@ -157,8 +157,7 @@ async fn a_certificates_name_is_its_user() {
     root.send(&put("other")).await.unwrap();
 }
 
-/// A cluster goes from plaintext to nothing but TLS, as a manual would say it, and nobody notices.
-/// What a connection takes holds for whatever is asked on it.
+/// The certificate check applies to the connection, and therefore to every route.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_route_is_open_to_who_shows_no_good_certificate() {
     let (office, elsewhere) = (Office::found(), Office::found());
@@ -191,7 +190,7 @@ async fn no_route_is_open_to_who_shows_no_good_certificate() {
             "DELETE" => Method::Delete,
             _ => Method::Get,
         };
-        // Nothing that is asked so is done.
+        // The unknown parameter keeps the request from having any effect.
         let request = Request::new(method, path.replace(['{', '}'], "")).with("nonsense", "1");
         for (name, files, gets_in) in &principals {
             let answer = client(&address, files).send(&request).await;
@@ -232,7 +231,7 @@ async fn a_cluster_changes_to_tls_while_its_clients_work() {
     cluster.one_hash(&[0, 1, 2]).await;
 }
 
-/// Certificate, authority and list, each replaced in its file.
+/// Replaces the files of the server certificate, the CA and the revocation list in turn.
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_is_replaced_while_clients_work() {
     let (office, next) = (Office::found(), Office::found());
@@ -252,13 +251,13 @@ async fn everything_is_replaced_while_clients_work() {
         let status: Value = client.send(&Request::new(Method::Get, "/v1/status")).await.unwrap().json().unwrap();
         status["certificates"][0]["not_after"].as_str().unwrap().to_owned()
     };
-    // The certificate.
+    // Replace the server certificate.
     let asked = client(&address, &ann);
     let before = subject_ends(&asked).await;
     office.cert(&["issue", "--server", "n1", "--lasts", "100d"]);
     eventually("the new certificate is served", WITHIN, async || subject_ends(&asked).await != before).await;
     load.goes_on().await;
-    // The authority: both are trusted, then only the next.
+    // Rotate the CA: trust both at first, and later only the new one.
     let both = [std::fs::read(office.path("ca.crt")).unwrap(), std::fs::read(next.path("ca.crt")).unwrap()].concat();
     std::fs::write(&ca, both).unwrap();
     let of_next = ClientFiles { authorities: ann.authorities.clone(), ..next.client("ann") };
@@ -268,14 +267,14 @@ async fn everything_is_replaced_while_clients_work() {
     eventually("clients of the next authority get in", WITHIN, async || reaches(&of_next).await).await;
     let moved = Load::start(&address, &of_next);
     moved.goes_on().await;
-    // The list.
+    // Update the revocation list.
     assert!(reaches(&bob).await);
     office.cert(&["revoke", &office.path("bob.crt")]);
     eventually("who is revoked gets in no more", Duration::from_secs(2), async || !reaches(&bob).await).await;
     load.end().await;
     std::fs::copy(next.path("ca.crt"), &ca).unwrap();
     eventually("the former authority counts no more", WITHIN, async || !reaches(&ann).await).await;
-    // A bad file changes nothing, and is told.
+    // An invalid file changes nothing, and is reported.
     std::fs::write(&ca, "no certificate").unwrap();
     let told = async || {
         let status = client(&address, &of_next).send(&Request::new(Method::Get, "/v1/status")).await.unwrap();
@@ -296,7 +295,7 @@ async fn a_member_makes_its_own_certificate() {
     client(&address, &own).send(&Request::new(Method::Get, "/v1/status")).await.unwrap();
 }
 
-/// Behind a load balancer, TLS begins after whose connection it is.
+/// Behind a load balancer, the TLS handshake follows the PROXY header that names the client.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_load_balancer_says_whose_connections_it_passes_on() {
     let office = Office::found();

@@ -1,5 +1,5 @@
-//! What bad input and bad luck get from watches, leases and claims: each its documented answer, and nobody else
-//! notices.
+//! Bad input and bad timing for watches, leases and claims. Each case gets its documented response, and other clients
+//! are not affected.
 
 use crate::support::{Node, eventually};
 use futures_util::StreamExt;
@@ -48,8 +48,8 @@ fn code(status: u16, code: &str) -> (u16, String) {
     (status, code.to_owned())
 }
 
-/// Ten thousand streams one after the other, many at a time, none of which reads: none stays, and a bystander's
-/// writes go on.
+/// Opens ten thousand streams that are never read, many at a time. None may be left behind, and another client's writes
+/// must keep working.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn ten_thousand_connections_leave_nothing_behind() {
@@ -93,8 +93,8 @@ async fn a_thousand_prefixes_are_too_many() {
     assert_eq!((status, &polled["events"]), (200, &json!([])));
 }
 
-/// A revision ahead of the store, be it a typing error or another cluster's, is waited for: nothing before it is
-/// told. One that is compacted is refused, and the refusal says where to go on.
+/// A watch that starts ahead of the store, through a typo or another cluster's revision, waits and delivers nothing
+/// before that revision. A compacted start revision is refused, and the error says where to resume.
 #[tokio::test(flavor = "multi_thread")]
 async fn starts_in_the_future_and_in_the_compacted_past_have_their_answers() {
     let api = Api::start().await;
@@ -166,7 +166,7 @@ async fn a_claim_is_released_only_as_that_claim() {
     let (_, held) = api.call("POST", "/v1/locks/a?ttl=30s&owner=one").await;
     let (_, other) = api.call("POST", "/v1/locks/b?ttl=30s&owner=two").await;
     let lease = |claim: &Value| claim["lease"].as_str().unwrap().to_owned();
-    // The other's lease has no claim here, and neither has one that never was.
+    // Neither the other lock's lease nor an unknown lease has a claim on this lock.
     for stranger in [lease(&other), "00000000000000ff".to_owned()] {
         let refused = api.refused("DELETE", &format!("/v1/locks/a/claims/{stranger}")).await;
         assert_eq!(refused, code(404, "claim-not-found"));
@@ -191,7 +191,7 @@ async fn an_expired_lease_cannot_be_kept_alive() {
     assert_eq!(api.refused("DELETE", "/v1/leases/e1").await, code(404, "lease-not-found"));
 }
 
-/// A transaction that attaches to a lease happens while the lease lives or not at all, never in half.
+/// A transaction that attaches a key to a lease is applied completely while the lease lives, or not at all.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_ends_during_transactions_ends_between_them() {
     let api = Api::start().await;

@@ -1,4 +1,4 @@
-//! Watches against the real binary: each format, resuming, the state first, compaction, slow readers, the end.
+//! Watches against the real binary: each format, resuming, the initial state, compaction, slow readers and shutdown.
 
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ struct Rig {
     http: reqwest::Client,
 }
 
-/// An open stream and what of it was not looked at yet.
+/// An open stream, and its bytes that have not been parsed yet.
 struct Stream {
     response: reqwest::Response,
     buffer: Vec<u8>,
@@ -44,7 +44,7 @@ impl Rig {
         serde_json::from_slice(&body).unwrap()
     }
 
-    /// Answers the write's revision.
+    /// Writes a key and returns the revision of the write.
     async fn put(&self, key: &str, value: impl Into<reqwest::Body>) -> i64 {
         let put = self.http.put(self.url(&format!("/v1/kv/{key}"))).body(value);
         self.json(put).await["revision"].as_i64().unwrap()
@@ -95,7 +95,7 @@ impl Stream {
         self.response.headers()[name].to_str().unwrap()
     }
 
-    /// Up to and without the next separator; `None` at a clean end.
+    /// Returns the text before the next separator, or `None` at a clean end.
     async fn until(&mut self, separator: &[u8]) -> Option<String> {
         loop {
             if let Some(at) = self.buffer.windows(separator.len()).position(|window| window == separator) {
@@ -140,7 +140,7 @@ fn revision(event: &Value) -> i64 {
     event["revision"].as_i64().unwrap()
 }
 
-/// Without the time, which is another at each run.
+/// Removes the timestamp, which differs on each run.
 fn timeless(mut told: Value) -> Value {
     told.as_object_mut().expect("an object").remove("at");
     told
@@ -172,7 +172,7 @@ async fn lines_tell_every_change_of_what_is_followed() {
         timeless(stream.must().await),
         json!({"type": "delete", "revision": gone, "key": "app/host", "reason": "deleted"})
     );
-    // The same again from history, without values and with what was there before.
+    // Replay the same changes from history, without values and with the previous versions.
     let mut past = rig.watch(&format!("key=app/host&after={}&values=false&prev", before - 1)).await;
     let first = past.must().await;
     assert_eq!((&first["size"], &first["created"], first.get("previous")), (&json!(3), &json!(true), None));
@@ -198,7 +198,8 @@ async fn browsers_resume_without_losing_half_a_revision() {
     let split = rig.txn(json!([put("t/1"), {"delete": {"key": "t/0"}}, put("t/2")])).await;
     let first = stream.sent().await;
     assert_eq!((first.id, &first.data["partial"]), (None, &json!(true)));
-    // The connection breaks here; the browser knows the id before, and its first URL says something else.
+    // The connection breaks mid-revision. The browser sends the last id that it saw, which overrides `after` in its
+    // URL.
     drop(stream);
     let last = alone.to_string();
     let mut stream = rig.watch_with("prefix=t/&after=0&format=sse", &[("last-event-id", &last)]).await;
@@ -210,7 +211,7 @@ async fn browsers_resume_without_losing_half_a_revision() {
     assert!(events.iter().all(|sent| revision(&sent.data) == split));
 }
 
-/// Writers go on while streams begin: every stream's state and changes add up to what the store holds.
+/// Streams start while writes continue. Each stream's initial state plus its changes must equal the store's contents.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_state_and_its_changes_meet_without_a_gap() {
     let rig = Rig::start().await;
@@ -297,7 +298,7 @@ async fn what_is_compacted_is_said() {
     let mut whole = rig.watch(&format!("after={deleted}&prev")).await;
     let event = whole.must().await;
     assert_eq!((revision(&event), &event["previous"]["value"]), (newest, &json!("9")));
-    // A browser that comes back too late starts anew by itself.
+    // A browser that reconnects after compaction starts over automatically.
     let headers = [("accept", "text/event-stream"), ("last-event-id", "3")];
     let mut stream = rig.watch_with("prefix=c/&initial", &headers).await;
     stream.until(b"\n\n").await.unwrap();
@@ -305,14 +306,14 @@ async fn what_is_compacted_is_said() {
     assert_eq!((sent[0].event.as_str(), sent[0].id), ("reset", None));
     assert_eq!((&sent[1].data["value"], &sent[1].data["initial"]), (&json!("newest"), &json!(true)));
     assert_eq!((sent[2].event.as_str(), sent[2].id), ("synced", Some(newest)));
-    // One that comes back in time does not.
+    // A browser that reconnects in time just resumes.
     let last = deleted.to_string();
     let mut stream = rig.watch_with("prefix=c/&initial", &[("last-event-id", &last)]).await;
     let event = stream.must().await;
     assert_eq!((revision(&event), event.get("initial")), (newest, None));
 }
 
-/// Readers that take nothing for long: each gets everything at last, or is told what it cannot have.
+/// Each reader that stalls for a long time either gets all events in the end, or is told that they were compacted.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn slow_readers_are_served_from_history_and_never_skipped() {
@@ -322,7 +323,7 @@ async fn slow_readers_are_served_from_history_and_never_skipped() {
     let mut fails = rig.watch("prefix=slow/&bookmarks=off&prev").await;
     let mut resyncs = rig.watch("prefix=slow/&bookmarks=off&on_compacted=resync").await;
     let mut revisions = Vec::new();
-    // More than the ring and all sockets hold.
+    // Write more than the ring and all socket buffers can hold.
     for at in 0..WRITES {
         revisions
             .push(rig.put(&format!("slow/{}", at % 5), vec![b'a' + u8::try_from(at % 26).unwrap(); 96 << 10]).await);
@@ -432,7 +433,7 @@ async fn a_start_ahead_of_the_store_waits_for_it() {
     assert_eq!((status, &late["code"]), (504, &json!("revision-not-reached")));
 }
 
-/// Deletes at the compacted revision, and the revision itself, outlive a crash.
+/// A delete at the compacted revision, and the revision itself, survive a crash.
 #[tokio::test(flavor = "multi_thread")]
 async fn issue_17780_a_crash_after_compaction_takes_nothing_back() {
     let mut rig = Rig::start().await;
@@ -464,7 +465,7 @@ async fn shutdown_ends_streams_cleanly_and_soon() {
     rig.put("z", "1").await;
     let mut ndjson = rig.watch("initial").await;
     let mut sse = rig.watch_with("key=z&after=1", &[("accept", "text/event-stream")]).await;
-    // Never read: it must not hold up the others.
+    // This stream is never read, and must not hold up the others.
     let unread = rig.watch("after=1&bookmarks=off").await;
     assert_eq!(ndjson.must().await["key"], json!("z"));
     assert_eq!(ndjson.must().await["type"], json!("synced"));

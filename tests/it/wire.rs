@@ -1,4 +1,4 @@
-//! Requests written byte by byte, for what no well-behaved client would send.
+//! Raw HTTP requests, for input that no well-behaved client would send.
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
@@ -7,16 +7,16 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longer than any time-out of the server that a test waits for.
+/// Longer than any server timeout that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// A connection and what came back on it.
+/// A connection, and the bytes received on it that have not been parsed yet.
 pub(crate) struct Wire {
     stream: TcpStream,
     received: Vec<u8>,
 }
 
-/// An answer as text, and its parts.
+/// A raw HTTP response.
 #[derive(Debug)]
 pub(crate) struct Raw {
     pub(crate) status: u16,
@@ -49,12 +49,12 @@ impl Wire {
         Self { stream, received: Vec::new() }
     }
 
-    /// Says whether the peer still took it.
+    /// Writes the bytes, and returns whether the peer still accepted them.
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> bool {
         self.stream.write_all(bytes).await.is_ok()
     }
 
-    /// The next answer with a `Content-Length`, or none if the connection ends first.
+    /// Reads the next response by its `Content-Length`. Returns `None` if the connection ends first.
     pub(crate) async fn answer(&mut self) -> Option<Raw> {
         tokio::time::timeout(PATIENCE, self.read_answer()).await.expect("an answer or an end in time")
     }
@@ -95,7 +95,7 @@ impl Wire {
     }
 }
 
-/// One request on a connection of its own.
+/// Sends one request on a new connection, and returns the response.
 pub(crate) async fn exchange(node: &Node, request: &[u8]) -> Raw {
     let mut wire = Wire::connect(node).await;
     wire.send(request).await;

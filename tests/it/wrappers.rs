@@ -1,5 +1,5 @@
-//! The command line's wrappers around commands, and what else is waited for there, by driving the real binary:
-//! signals, exit codes, a claim that is lost, and that a command has ended before the next one begins.
+//! The commands that wrap another command or wait for something, run with the real binary. Covers signals, exit codes,
+//! lost claims, and that a command ends before the next holder's begins.
 
 mod process_trees;
 
@@ -26,7 +26,7 @@ struct Bench {
 
 impl Bench {
     async fn start() -> Self {
-        // Which provides the client with what it wants to know of TLS.
+        // Start the node first: that installs the TLS provider that the HTTP client needs.
         let node = Node::start().await;
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         Self { node, folder: tempfile::tempdir().unwrap(), http }
@@ -58,7 +58,7 @@ impl Bench {
         eventually("it holds", SOON, async || self.get(&target).await["held"] == true).await;
     }
 
-    /// One stream is open: whoever opened it listens for signals by then.
+    /// Waits until one watch stream is open. By then, the process that opened it handles signals.
     async fn is_watched(&self) {
         let url = format!("{}/metrics", self.node.url());
         let metrics = async || self.http.get(&url).send().await.unwrap().text().await.unwrap();
@@ -82,7 +82,7 @@ fn signal(child: &Child, signal: Signal) {
     kill_process(Pid::from_child(child), signal).unwrap();
 }
 
-/// Its exit code and what it said on either stream.
+/// Waits for the exit, and returns the exit code, stdout and stderr.
 async fn ended(child: Child) -> (i32, String, String) {
     let output = tokio::task::spawn_blocking(move || child.wait_with_output().unwrap());
     let output = tokio::time::timeout(SOON, output).await.expect("it ends").unwrap();
@@ -98,12 +98,12 @@ async fn has_lines(path: &Path, count: usize) {
     eventually("the command has written", SOON, async || lines(path).len() >= count).await;
 }
 
-/// A command that notes the time, in nanoseconds, as long as it lives, and does not care for SIGTERM.
+/// Returns a script that keeps logging the time in nanoseconds, and ignores SIGTERM.
 fn ticking(log: &Path) -> String {
     format!("trap '' TERM; while :; do date +%s%N >>{}; sleep 0.02; done", log.display())
 }
 
-/// A way to the member that can be cut: what is under way then gets no further.
+/// Starts a TCP proxy to the member. Once the returned flag is set, it silently stops forwarding.
 async fn cuttable(address: String) -> (String, Arc<AtomicBool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (door, cut) = (listener.local_addr().unwrap().to_string(), Arc::new(AtomicBool::new(false)));
@@ -146,7 +146,7 @@ async fn a_wrapper_that_is_told_to_end_while_it_waits_leaves_the_queue() {
         assert_eq!((ended_with, out.as_str()), (code, ""), "{sent:?}");
         bench.waits("l", 0).await;
     }
-    // And one that holds without a command gives up what it has.
+    // A holder without a command releases its lock too.
     let holder = bench.run(&["lock", "free"]);
     bench.holds("free").await;
     signal(&holder, Signal::TERM);
@@ -155,8 +155,8 @@ async fn a_wrapper_that_is_told_to_end_while_it_waits_leaves_the_queue() {
     assert_eq!(bench.get("/v1/locks/free").await["held"], false);
 }
 
-/// A wrapper that reaches nobody any more has stopped its command, which does not want to stop, before the next
-/// holder's begins.
+/// A wrapper that is cut off from the cluster stops its command before the next holder's begins, even though the
+/// command ignores SIGTERM.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_has_ended_before_the_next_holders_begins() {
     let bench = Bench::start().await;
@@ -178,7 +178,7 @@ async fn a_command_has_ended_before_the_next_holders_begins() {
     println!("the command ended {} ms before the next began", (began - last) / 1_000_000);
 }
 
-/// Nobody is left to stop the command, nor what it has put into a session of its own, but its guard.
+/// Once the wrapper is killed, only the guard can stop the command and the processes that it moved to another session.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_ends_with_a_killed_wrapper_and_before_the_next_holders_begins() {
     let bench = Bench::start().await;
@@ -201,7 +201,8 @@ async fn a_command_ends_with_a_killed_wrapper_and_before_the_next_holders_begins
     }
 }
 
-/// The command of a wrapper that stands still is stopped in time; the wrapper does not pretend to hold when it goes on.
+/// A paused wrapper's command is stopped in time. When the wrapper resumes, it does not act as if it still held the
+/// lock.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrapper_that_stands_still_does_not_keep_its_command_running() {
     let bench = Bench::start().await;
@@ -220,7 +221,7 @@ async fn a_wrapper_that_stands_still_does_not_keep_its_command_running() {
     assert_eq!(state["holder"]["token"], next["token"], "it released another's claim");
 }
 
-/// Ctrl-C reaches the command once, Ctrl-Z stops it, `fg` goes on, and it may read what is typed.
+/// Ctrl-C reaches the command once, Ctrl-Z suspends it, `fg` resumes it, and it can read from the terminal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_has_the_terminal() {
     if is_skipped_without("script", "commands at a terminal") {
@@ -228,7 +229,7 @@ async fn a_command_has_the_terminal() {
     }
     let bench = Bench::start().await;
     let (log, said) = (bench.file("log"), bench.file("said"));
-    // `script` makes the terminal and types there what it is given.
+    // `script` provides the terminal, and types its standard input into it.
     let mut shell = Command::new("script");
     shell.args(["-qec", "sh -i", "/dev/null"]).env("TENURE", env!("CARGO_BIN_EXE_tenure"));
     shell.env("TENURE_ENDPOINTS", bench.node.address()).env("LOG", &log).env("SAID", &said).env_remove("ENV");
@@ -261,7 +262,7 @@ async fn a_command_has_the_terminal() {
 async fn a_leader_that_loses_its_office_stands_again_unless_it_was_to_do_so_once() {
     let bench = Bench::start().await;
     let log = bench.file("log");
-    // It ends as soon as it is told to.
+    // This command exits as soon as it is signalled.
     let script = format!(
         "echo $TENURE_ELECTION_NAME $TENURE_FENCING_TOKEN $TENURE_FENCE >>{}; while :; do sleep 0.05; done",
         log.display()
@@ -279,7 +280,7 @@ async fn a_leader_that_loses_its_office_stands_again_unless_it_was_to_do_so_once
     has_lines(&log, 2).await;
     let again = bench.get("/v1/elections/e").await["leader"].clone();
     assert!(again["token"].as_i64() > leader["token"].as_i64(), "{again} after {leader}");
-    // Told to end, it passes that on and resigns.
+    // On SIGTERM, the wrapper forwards the signal and resigns.
     signal(&candidate, Signal::TERM);
     assert_eq!(ended(candidate).await.0, 143);
     assert_eq!(bench.get("/v1/elections/e").await["leader"], Value::Null);
@@ -343,8 +344,8 @@ async fn a_rate_limit_is_an_exit_code() {
     assert_ne!(run(&["--cost", "3"]).await.0, 0, "more than there can be");
 }
 
-/// A watch that is killed between two changes: the next one takes up behind the last change that its command was
-/// done with, so that each is dealt with, and only the last may be dealt with again.
+/// After a watch is killed, the next one resumes after the last change that its command finished. Every change is
+/// handled, and only the last one may be handled twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_watch_goes_on_behind_its_checkpoint() {
     let bench = Bench::start().await;
@@ -365,7 +366,8 @@ async fn a_killed_watch_goes_on_behind_its_checkpoint() {
         watch.kill().unwrap();
         watch.wait().unwrap();
     }
-    // What no earlier one can have dealt with: it listens for signals by then.
+    // Write a change that no earlier watch can have handled. Once the last watch has handled it, it also handles
+    // signals.
     let last = follow();
     put(12).await;
     eventually("the last is dealt with", SOON, async || lines(&log).iter().any(|line| line == "12")).await;

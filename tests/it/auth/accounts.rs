@@ -1,4 +1,4 @@
-//! An administrator's way, by the command line: three commands, and a user may read `app/` and nothing else.
+//! Account setup from the command line: three commands create a user who may read `app/` and nothing else.
 
 use super::cli::{DENIED, Shell, words};
 use super::node;
@@ -33,7 +33,7 @@ async fn three_commands_make_a_user_who_may_only_read() {
         let (ended, output) = shell.run(&ann, &words(line)).await;
         assert!(ended == *code && output.contains(said), "{line}: {ended}: {output}");
     }
-    // Root goes on by the token that turning authentication on has left.
+    // Root stays logged in with the token that `auth enable` saved.
     let (_, output) = shell.run(&[], &["whoami"]).await;
     assert!(output.contains("root, with the roles root, by token"), "{output}");
     let (code, output) = shell.run(&[], &words("can read app/ --of ann -o json")).await;
@@ -41,7 +41,7 @@ async fn three_commands_make_a_user_who_may_only_read() {
     let (code, output) = shell.run(&[], &words("user add bob:secret --curl")).await;
     assert!(code == 2 && !output.contains("secret"), "{output}");
     tokens(&shell).await;
-    // Who changes the own password is told so, though the login ends with it.
+    // Changing your own password reports success, even though it ends your login.
     let (code, output) = shell.run(&[], &words("user passwd root:rootpw")).await;
     assert!(code == 0 && output.contains("new password"), "{output}");
     assert_eq!(shell.run(&[], &words("login root:rootpw")).await.0, 0);
@@ -52,7 +52,7 @@ async fn three_commands_make_a_user_who_may_only_read() {
     assert_eq!(shell.run(&[], &words("auth disable")).await.0, 0);
 }
 
-/// For a program: shown once, listed with its use, and ended.
+/// Checks that a named token is shown only once, is listed with its user, and can be revoked.
 async fn tokens(shell: &Shell) {
     let (code, output) = shell.run(&[], &words("token add ci --as ann --lasts 90d")).await;
     let token = output.lines().next().unwrap_or_default().to_owned();
@@ -68,7 +68,7 @@ async fn tokens(shell: &Shell) {
     assert_eq!(shell.run(&by_token, &words("ls app/")).await.0, DENIED);
 }
 
-/// Who looks after members sees no value, and who takes backups changes nothing.
+/// The `operator` role cannot read values, and the `backup` role cannot change anything.
 #[tokio::test]
 async fn roles_that_are_always_there() {
     let (node, _door) = node(&[]).await;

@@ -1,4 +1,4 @@
-//! What an administrator relies on: nobody gets more than was meant, and users can help themselves.
+//! Guarantees for administrators: nobody gets more rights than intended, and users can manage their own accounts.
 
 use super::cli::{DENIED, Shell, start_secured, words};
 use super::{Door, Who, node};
@@ -26,14 +26,14 @@ async fn on_call_has_no_way_up_and_operator_comes_with_a_warning() {
             ("role set on-call --read *", 1, "always there"),
         ])
         .await;
-    // Nothing that it may see has the token by which an expected member gets in.
+    // No output that `on-call` may see contains the join token of a pending member.
     let (_, added) = shell.run(&[], &words("member add b http://127.0.0.1:1")).await;
     let token = added.split("--join-token ").nth(1).unwrap().split_whitespace().next().unwrap();
     for line in ["member ls", "config show --running", "status", "member remove b"] {
         let (code, output) = shell.run(&[("TENURE_USER", "otto:o")], &words(&format!("{line} -o json"))).await;
         assert!(code == 0 && !output.contains(token), "{line}: {output}");
     }
-    // A store's own role of that name has only its own rights.
+    // A user-created role named `on-call` has only the rights that it was given.
     shell
         .expect(&[
             ("user roles otto", 0, ""),
@@ -225,7 +225,7 @@ async fn a_namespaces_own_users_work_with_the_command_line() {
             ("--ns team history k -o json", 0, r#""by_namespace":"default""#),
         ])
         .await;
-    // A password that is sent with each request counts as a log-in.
+    // A password sent with each request counts as a login.
     eventually("the log-in is recorded", Duration::from_secs(20), async || {
         shell.run(&[], &words("--ns team user ls -o json")).await.1.contains("last_login_at")
     })
@@ -287,7 +287,7 @@ async fn a_named_token_ends_on_time_while_nothing_is_written() {
     assert!(tokio::time::timeout(Duration::from_secs(10), watch.bytes()).await.is_ok(), "its watch ends");
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(door.status(&token, "GET", "/v1/status", "").await, 401);
-    // A restart does not give it more time.
+    // A restart does not extend the token's lifetime.
     let token = issue().await;
     tokio::time::sleep(Duration::from_millis(4_100)).await;
     let node = node.restart().await;

@@ -1,4 +1,4 @@
-//! The audit log: who did what, whichever way they came.
+//! The audit log records who did what, through every API.
 
 use super::matrix::{etcd, methods, rest};
 use super::{Door, Who, b64, node};
@@ -14,9 +14,9 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 const SOON: Duration = Duration::from_secs(10);
-/// After which a stream is taken to be open.
+/// A stream that stays silent for this long is assumed to be open.
 const SILENCE: Duration = Duration::from_millis(500);
-/// They answer whoever asks, and tell nothing of what is stored.
+/// Operations that need no authentication and reveal no stored data.
 const PUBLIC: [&str; 11] = [
     "authWays",
     "livez",
@@ -82,7 +82,7 @@ async fn every_route_and_method_leaves_one_line_with_its_user() {
     for route in tenure::api::ROUTES {
         let (target, body) = rest(route.operation_id);
         let id = format!("rest-{}", route.operation_id);
-        // Some streams have nothing to say, and one begins only when a claim holds.
+        // Do not read the body: some streams stay silent, and one starts only once its claim is held.
         tokio::time::timeout(SOON, at.ask(&ann, &id, (route.method, target, body))).await.unwrap();
         expected.push((id, "rest", route.operation_id, !PUBLIC.contains(&route.operation_id)));
     }
@@ -102,7 +102,7 @@ async fn every_route_and_method_leaves_one_line_with_its_user() {
     let all = lines(&at.file);
     let mut wrong = Vec::new();
     for (id, api, operation, is_told) in expected {
-        // Who held a claim by the connection lets go of it afterwards, which is told without a status.
+        // A claim held by a connection is released afterwards, which adds a line without a status.
         let is_later = |line: &&Value| operation.ends_with("Hold") && line["status"].is_null();
         let of: Vec<&Value> = all.iter().filter(|line| line["request_id"] == *id && !is_later(line)).collect();
         let fits = |line: &&Value| {
@@ -136,7 +136,7 @@ async fn lines_say_what_was_done_to_what() {
         "else": [{"delete": {"prefix": "app/"}}]});
     at.ask(root, "txn", ("POST", "/v1/txn", &txn.to_string())).await;
     assert_eq!(at.one("txn").await["on"], json!([{"prefix": "app/"}]));
-    // Who tries is told as well as who succeeds.
+    // Failed attempts are logged too.
     at.ask(&Who::Basic("root", "canary-wrong"), "wrong", ("PUT", "/v1/kv/a", "x")).await;
     let wrong = at.one("wrong").await;
     assert_eq!(
@@ -155,12 +155,12 @@ async fn lines_say_what_was_done_to_what() {
     assert_eq!(at.one("user").await["on"], json!([{"user": "ann"}, {"role": "reader"}]));
     at.ask(root, "tried", ("POST", "/v1/users?dry_run", r#"{"name":"eve"}"#)).await;
     assert_eq!(at.one("tried").await["dry_run"], json!(true));
-    // Reads are told where somebody asked for it.
+    // Reads are logged only for the prefixes in `--audit-reads`.
     at.ask(root, "seen", ("GET", "/v1/kv?prefix=sec", "")).await;
     at.ask(root, "unseen", ("GET", "/v1/kv/public", "")).await;
     at.ask(root, "unseen", ("GET", "/v1/leases", "")).await;
     assert_eq!(at.one("seen").await["on"], json!([{"prefix": "sec"}]));
-    // A lease's end is nobody's request.
+    // A lease expiry is logged although no request caused it.
     at.door.call(root, "lease/grant", json!({"ID": "7", "TTL": "1"})).await;
     at.door.call(root, "kv/put", json!({"key": b64("gone"), "value": b64("canary-value"), "lease": "7"})).await;
     let expired = || lines(&at.file).into_iter().find(|line| line["operation"] == "lease_expire");
@@ -215,7 +215,7 @@ async fn calls_over_grpc_are_told_each_watch_for_itself() {
     assert_eq!(on, BTreeSet::from([r#"[{"key":"one"}]"#.to_owned(), r#"[{"key":"two"}]"#.to_owned()]));
 }
 
-/// Messages as they are on the wire.
+/// A gRPC codec that passes message bytes through unchanged.
 #[derive(Debug, Clone, Copy, Default)]
 struct Raw;
 
@@ -253,7 +253,7 @@ impl Decoder for Raw {
     }
 }
 
-/// Whatever becomes of an empty message.
+/// Each RPC gets an empty message, and must be logged whether it succeeds or fails.
 #[tokio::test]
 async fn every_rpc_leaves_one_line_with_its_user() {
     let at = audited(&["--audit-reads", "all"]).await;
@@ -269,7 +269,7 @@ async fn every_rpc_leaves_one_line_with_its_user() {
             "Health" => "grpc.health.v1",
             _ => "etcdserverpb",
         };
-        // A watch is told, not the stream that it is on: one is created.
+        // The audit log records watches, not watch streams, so create a watch.
         let message = Bytes::from_static(if method == "Watch.Watch" { &[0x0a, 0x00] } else { &[] });
         let mut request = tonic::Request::new(futures_util::stream::iter([message]));
         request.metadata_mut().insert("token", token.parse().unwrap());
@@ -309,7 +309,7 @@ async fn the_file_is_opened_again_and_without_it_strict_members_change_nothing()
         at.file.exists()
     })
     .await;
-    // Something else is in its place: nothing can be written there.
+    // Replace the file with a directory, so that the log cannot be written.
     std::fs::remove_file(&at.file).unwrap();
     std::fs::create_dir(&at.file).unwrap();
     at.node.signal_hangup();

@@ -11,7 +11,7 @@ const ANN: Who = Who::Basic("ann", "a");
 const BOB: Who = Who::Basic("bob", "b");
 const SOON: Duration = Duration::from_secs(20);
 
-/// Returns the lease of the new claim.
+/// Takes a claim and returns its lease id.
 async fn take(door: &Door, who: &Who, target: &str) -> i64 {
     let claim: Value = door.ask(who, "POST", &format!("/v1/{target}&ttl=1h"), "").await.json().await.unwrap();
     i64::from_str_radix(claim["lease"].as_str().unwrap_or_else(|| panic!("{claim}")), 16).unwrap()

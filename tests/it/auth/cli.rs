@@ -1,5 +1,5 @@
-//! The command line against a member with authentication on: every command says who asks, in every way there is
-//! to say it, and shows no secret.
+//! The command line against a member with authentication on. Every command sends credentials, every way of giving them
+//! works, and no secret is printed.
 
 use super::{Door, Who, node};
 use crate::support::skip::is_skipped_without;
@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LONG: Duration = Duration::from_secs(60);
 pub(super) const DENIED: i32 = 6;
 
-/// Each with a member that has authentication on; the second is what it exits with for nobody.
+/// Commands to run with authentication on, each with its exit code when no credentials are given.
 const COMMANDS: &[(&str, i32)] = &[
     ("put a 1", DENIED),
     ("get a", DENIED),
@@ -68,7 +68,7 @@ impl Shell {
         Self { url: url.to_owned(), dir }
     }
 
-    /// In an empty environment but for these, and without a terminal.
+    /// Builds a command that runs without a terminal, in a minimal environment plus `env`.
     fn command(&self, env: Env<'_>, args: &[&str]) -> Command {
         let mut command = Command::new("setsid");
         command.arg("--wait").arg(env!("CARGO_BIN_EXE_tenure")).args(args);
@@ -97,7 +97,7 @@ impl Shell {
     }
 }
 
-/// A node with authentication on, and a shell in which root is logged in.
+/// Starts a node with authentication on, and a shell in which root is logged in.
 pub(super) async fn start_secured(arguments: &[&str]) -> (Node, Door, Shell) {
     let (node, door) = node(arguments).await;
     let shell = Shell::on(&node.url());
@@ -126,7 +126,7 @@ async fn every_command_says_who_asks() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     let (_, said) = shell.run(&[], &["ls"]).await;
     assert!(said.contains("--user or TENURE_USER"), "{said}");
-    // What goes on until it is stopped.
+    // Commands that run until they are stopped.
     for line in ["watch --prefix --initial", "ls --watch", "lease hold b1"] {
         if line.starts_with("lease") {
             shell.run(&[("TENURE_USER", "root:rootpw")], &words("lease grant 60s --id b1")).await;
@@ -161,7 +161,7 @@ async fn in_whichever_way_it_is_said() {
         (&[("TENURE_USER", "root"), ("TENURE_PASSWORD_FILE", &file)], &["ls"]),
         (&[], &["ls", "--token", &token]),
         (&[("TENURE_TOKEN", &token)], &["ls"]),
-        // What is typed counts before the environment.
+        // Flags take precedence over the environment.
         (&[("TENURE_TOKEN", "stale")], &["ls", "--user", "root:rootpw"]),
         (&[("TENURE_USER", "ann:wrong")], &["ls", "--token", &token]),
         (&[("TENURE_USER", "ann:wrong")], &["ls", "--user", "root:rootpw"]),
@@ -211,13 +211,13 @@ async fn nothing_that_is_printed_holds_a_secret() {
     let user = [("TENURE_USER", "ann:canary")];
     let (code, said) = shell.run(&user, &["get", "a", "--curl"]).await;
     assert_eq!((code, said.as_str()), (0, "curl -u ann http://127.0.0.1:1/v1/kv/a\n"));
-    // Nothing is asked for that is not sent.
+    // `--curl` sends nothing, so it does not prompt for a password.
     let (code, said) = shell.run(&[], &["get", "a", "--curl", "--user", "ann"]).await;
     assert_eq!((code, said.as_str()), (0, "curl -u ann http://127.0.0.1:1/v1/kv/a\n"));
     let (code, said) = shell.run(&token, &["get", "a", "--curl"]).await;
     let line = "curl -H \"Authorization: Bearer $TENURE_TOKEN\" http://127.0.0.1:1/v1/kv/a\n";
     assert_eq!((code, said.as_str()), (0, line));
-    // Who asks is no affair of commands that ask nobody.
+    // Commands that contact no member ignore credentials, even conflicting ones.
     assert_eq!(shell.run(&[user[0], token[0]], &["config", "show"]).await.0, 0);
     for env in [&user[..], &token[..]] {
         for args in [&["config", "show"][..], &["--help"], &["get", "--help"], &["get", "a", "--verbose"], &["frob"]] {
@@ -235,7 +235,7 @@ async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
     let (node, door) = node(&[]).await;
     door.secured().await;
     let shell = Shell::on(&node.url());
-    // Standard output stays the command's own.
+    // The prompt must not end up in the command's standard output.
     let line = |args: &str| format!("{} {args} >out; echo \"ended $?\"; stty -a", env!("CARGO_BIN_EXE_tenure"));
     for (args, typed, code) in [
         ("ls --count --user root", "rootpw\n", 0),
@@ -255,7 +255,7 @@ async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
             while tokio::io::AsyncReadExt::read_buf(&mut screen, &mut seen).await.unwrap() > 0 {
                 if !asked && String::from_utf8_lossy(&seen).contains("password of root: ") {
                     asked = true;
-                    // Typed when the terminal has become quiet, as by a person.
+                    // Wait for the terminal to settle before typing, as a person would.
                     tokio::time::sleep(Duration::from_millis(300)).await;
                     keys.write_all(typed.as_bytes()).await.unwrap();
                     keys.flush().await.unwrap();
@@ -272,7 +272,7 @@ async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
     }
 }
 
-/// A token that a script gets once and hands on.
+/// Covers a token that a script obtains once and passes on.
 #[tokio::test]
 async fn a_token_of_the_command_line_ends_with_its_password() {
     let (node, door) = node(&[]).await;
@@ -294,7 +294,7 @@ async fn a_backup_is_its_owners_and_lets_everybody_in_only_if_that_is_asked_for(
     let (node, door) = node(&[]).await;
     let shell = Shell::on(&node.url());
     let root = [("TENURE_USER", "root:rootpw")];
-    // What an earlier try left there, for all to read.
+    // Simulate a world-readable file left by an earlier attempt.
     std::fs::write(shell.path("before.snap.part"), "").unwrap();
     std::fs::set_permissions(shell.path("before.snap.part"), Permissions::from_mode(0o666)).unwrap();
     assert_eq!(shell.run(&[], &words("snapshot save before.snap")).await.0, 0);
@@ -312,7 +312,7 @@ async fn a_backup_is_its_owners_and_lets_everybody_in_only_if_that_is_asked_for(
     assert_eq!((ended, let_in().await), (0, false), "{said}");
     let (ended, said) = shell.run(&root, &words("snapshot restore before.snap --confirm tenure --without-auth")).await;
     assert_eq!((ended, let_in().await), (0, true), "{said}");
-    // Where nothing is turned off, nothing is to be asked for.
+    // Authentication is already off, so the restore does not need `--without-auth`.
     assert_eq!(shell.run(&[], &words("snapshot restore before.snap --confirm tenure")).await.0, 0);
 }
 

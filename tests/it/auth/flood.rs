@@ -1,5 +1,5 @@
-//! More logins at once than a member hashes passwords for: some wait, the others are told to come again, and who is
-//! known already is not disturbed.
+//! More concurrent logins than a member can hash passwords for. Some wait, the rest are told to retry, and clients that
+//! are already authenticated are not affected.
 
 use super::{Door, Who, node};
 use crate::support::eventually;
@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Several times what may wait.
+/// Several times the number of logins that may be queued.
 const LOGINS: usize = 300;
 
-/// What a flood of etcd's logins was answered: those told that the password is wrong, and those told to come again.
+/// Floods etcd's login method. Returns how many attempts got "wrong password" and how many were told to retry.
 async fn logins(door: &Door, name: &'static str) -> (usize, usize) {
     let answers = join_all((0..LOGINS).map(|n| async move {
         let body = json!({"name": name, "password": format!("wrong {n}")});
@@ -33,7 +33,7 @@ async fn logins(door: &Door, name: &'static str) -> (usize, usize) {
     (wrong, again)
 }
 
-/// The same with a password in each request of REST, which is one and the same.
+/// Like `logins`, but sends REST requests that all carry the same wrong password.
 async fn requests(door: &Door) -> (usize, usize) {
     let answers = join_all((0..LOGINS).map(|_| door.ask(&Who::Basic("ann", "wrong"), "PUT", "/v1/kv/a", "1"))).await;
     let (mut wrong, mut again) = (0, 0);
@@ -61,7 +61,7 @@ async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
     for (name, password) in [("ann", "annpw"), ("bob", "bobpw"), ("eve", "evepw")] {
         door.add_user(&root, name, password, None).await;
     }
-    // From now on this password is known, and not hashed for each request.
+    // This request caches the password, so later ones do not hash it.
     let bob = Who::Basic("bob", "bobpw");
     assert_eq!(door.status(&bob, "GET", "/v1/status", "").await, 200);
     for flood in 0..3 {
@@ -73,7 +73,7 @@ async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        // Another user logs in for the first time meanwhile.
+        // Another user logs in during the flood.
         let other = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
             door.token("eve", "evepw").await
@@ -94,10 +94,10 @@ async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
         };
         assert_eq!(wrong + again, LOGINS);
         assert!(wrong > 0, "{flood}: all were refused");
-        // What is known to be wrong is not hashed again.
+        // A password that is cached as wrong is not hashed again.
         assert!(flood == 2 || again > LOGINS / 2, "{flood}: {wrong} hashed, {again} refused");
     }
-    // And afterwards the right password counts again.
+    // The right password works again after the flood.
     door.token("ann", "annpw").await;
 }
 
@@ -115,7 +115,7 @@ async fn who_still_sends_a_former_password_keeps_nobody_out() {
     };
     let forgotten = join_all((0..24).map(|_| client()));
     let let_in = async {
-        // They are all at it by now.
+        // Give all clients with the old password time to start.
         tokio::time::sleep(Duration::from_millis(300)).await;
         eventually("the present one counts", Duration::from_secs(3), async || {
             tokio::time::sleep(Duration::from_millis(200)).await;

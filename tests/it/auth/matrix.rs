@@ -1,5 +1,5 @@
-//! Tries every operation of REST and every method of etcd's as every kind of user, and compares with `rights.txt`.
-//! An operation without a row fails, and so does a row without an operation.
+//! Calls every REST operation and etcd method as every kind of user, and compares the results with `rights.txt`. An
+//! operation without a row fails the test, and so does a row without an operation.
 
 use super::{Door, Who, b64, node};
 use crate::support::grpc::Etcd;
@@ -29,7 +29,7 @@ fn the_table_has_exactly_the_operations_that_exist() {
 }
 
 struct Principal {
-    /// Its column in the table.
+    /// The principal's column in `rights.txt`.
     kind: &'static str,
     name: &'static str,
     who: Who,
@@ -42,17 +42,17 @@ impl Principal {
     }
 }
 
-/// The whole of `m/`, and of the claims named `m/…`; the second lies in the hidden space.
+/// The ranges that cover all of `m/` and the claims named `m/…`. Claims are stored in the hidden key space.
 const PREFIXES: [(&str, &str); 2] = [("m/", "m0"), ("_tenure/", "_tenure0")];
 
-/// A member with authentication on, and a token that has run out there: issued for a second only.
+/// Starts a member with authentication on. Also returns an expired token, which was issued for only one second.
 async fn secured() -> (Node, Door, Who) {
     let (node, door) = node(&["--auth-token-ttl", "1s"]).await;
     let root = door.secured().await;
     door.add_user(&root, "u-expired", "pw", None).await;
     let expired = door.token("u-expired", "pw").await;
     eventually("it runs out", Duration::from_secs(20), async || {
-        // Each look is a use, and puts off the end.
+        // Each check uses the token and so extends it. Wait longer than its lifetime between checks.
         tokio::time::sleep(Duration::from_millis(2500)).await;
         door.status(&expired, "GET", "/v1/status", "").await == 401
     })
@@ -132,7 +132,7 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
     ]
 }
 
-/// A request for an operation of REST that does no harm when it is allowed.
+/// Returns the target and body of a request for a REST operation. The request is harmless if it is allowed.
 pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
     match operation {
         "kvGet" | "kvHead" => ("/v1/kv/m/key", ""),
@@ -155,7 +155,7 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
         "ttlDelete" => ("/v1/ttl/m/key", ""),
         "leaseGrant" => ("/v1/leases?ttl=1s", ""),
         "leaseList" => ("/v1/leases", ""),
-        // The lease of `m/key`'s neighbour: see `matrix`.
+        // This is the lease of `m/leased`, which `hang` creates.
         "leaseGet" => ("/v1/leases/0000000000000077", ""),
         "leaseRevoke" => ("/v1/leases/0000000000000077", ""),
         "leaseKeepalive" => ("/v1/leases/0000000000000077/keepalive", ""),
@@ -163,7 +163,8 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
         "rateGet" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateTake" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateReset" => ("/v1/ratelimits/m/key", ""),
-        // Claims that are not there: it ends with the look. `nobody_lets_go_of_what_is_not_theirs` has those that are.
+        // These claims do not exist, so the request ends at the lookup. `nobody_lets_go_of_what_is_not_theirs` covers
+        // existing claims.
         "lockList" => ("/v1/locks", ""),
         "lockGet" => ("/v1/locks/m", ""),
         "lockAcquire" => ("/v1/locks/m?ttl=1s", ""),
@@ -207,7 +208,7 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
         "authPut" => ("/v1/auth", r#"{"enabled":true}"#),
         "authWays" => ("/v1/auth/login", ""),
         "authLogin" => ("/v1/auth/login", "{}"),
-        // Its token is needed for the next row.
+        // The bad parameter prevents a real logout: the next row still needs the token.
         "authLogout" => ("/v1/auth/logout?nonsense", ""),
         "authWhoami" => ("/v1/auth/whoami", ""),
         "authCheck" => ("/v1/auth/check", r#"{"action":"admin"}"#),
@@ -236,7 +237,7 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
     }
 }
 
-/// A lease that hangs on keys below `m/`, so that it takes the right to write them.
+/// Writes `m/key` and a lease with a key under `m/` attached, so that changing the lease needs write access there.
 async fn hang(door: &Door, root: &Who) {
     for namespace in ["default", "team"] {
         let grant = json!({"ID": "119", "TTL": "600"});
@@ -266,7 +267,7 @@ async fn every_route_against_everybody() {
             }
             let status = door.status(&principal.who, route.method, target, body).await;
             if (route.operation_id, status) == ("leaseHold", 200) {
-                // The lease goes with the connection, which ended with the answer; not while it is hung on again.
+                // The connection has closed, which revokes the lease. Wait for that before `hang` recreates it.
                 eventually("the held lease has gone", Duration::from_secs(20), async || {
                     door.status(&principal.who, "GET", "/v1/leases/0000000000000077", "").await == 404
                 })
@@ -286,7 +287,7 @@ async fn every_route_against_everybody() {
 
 const LAST: &str = "Auth.AuthDisable";
 
-/// A request for a method of etcd's that does no harm when it is allowed.
+/// Returns the gateway path and body of a request for an etcd method. The request is harmless if it is allowed.
 pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
     let key = || json!({"key": b64("m/key")});
     let claim = || json!({"leader": {"name": b64("m/e"), "key": b64("m/e/1"), "rev": "1", "lease": "1"}});
@@ -317,7 +318,7 @@ pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
         "Maintenance.MoveLeader" => ("maintenance/transfer-leadership", json!({"targetID": "1"})),
         "Maintenance.Downgrade" => ("maintenance/downgrade", json!({})),
         "Auth.AuthEnable" => ("auth/enable", json!({})),
-        // The last row: after root's cell, which is its last, everything stands open.
+        // This row must run last, with root as its last cell, because it turns authentication off.
         LAST => ("auth/disable", json!({})),
         "Auth.AuthStatus" => ("auth/status", json!({})),
         "Auth.Authenticate" => ("auth/authenticate", json!({"name": "root", "password": "rootpw"})),
@@ -350,7 +351,7 @@ pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
 /// Methods without a path on the gateway.
 pub(crate) const GRPC_ONLY: &[&str] = &["KV.RangeStream", "Health.Check", "Health.Watch"];
 
-/// `Service.Method`, as the protos have them.
+/// Returns every `Service.Method` that the proto files define.
 pub(crate) fn methods() -> BTreeSet<String> {
     let mut methods = BTreeSet::new();
     for proto in ["rpc", "lock", "election", "health"] {
@@ -368,7 +369,7 @@ pub(crate) fn methods() -> BTreeSet<String> {
     methods
 }
 
-/// How the first answer refuses, if it does. A stream that has nothing to say yet does not.
+/// Returns the auth error in the first response, if there is one. A stream that stays silent counts as allowed.
 async fn refusal(door: &Door, who: &Who, path: &str, body: &Value) -> Option<String> {
     let first = async {
         let mut answer = door.ask(who, "POST", &format!("/v3/{path}"), &body.to_string()).await;
@@ -379,7 +380,7 @@ async fn refusal(door: &Door, who: &Who, path: &str, body: &Value) -> Option<Str
     REFUSALS.iter().find(|known| text.contains(**known)).map(|known| (*known).to_owned())
 }
 
-/// After which a stream is taken to be open.
+/// A stream that stays silent for this long is assumed to be open.
 const SILENCE: Duration = Duration::from_secs(2);
 const REFUSALS: [&str; 5] =
     ["permission denied", "user name is empty", "invalid auth token", "authentication failed", "auth store is old"];
@@ -409,7 +410,7 @@ async fn try_grpc(door: &Door, who: &Who, method: &str) -> &'static str {
     }
 }
 
-/// What is wrong with the cells of a method.
+/// Calls an etcd method as every principal, and returns the mismatches with `rights.txt`.
 async fn row(door: &Door, principals: &[Principal], method: &str) -> Vec<String> {
     let (path, body) = etcd(method);
     let mut wrong = Vec::new();
@@ -445,7 +446,7 @@ async fn every_method_of_etcds_against_everybody() {
         }
     }
     let both = Who::Basic("u-both", "pw");
-    // One's own record, and one's own role, may be seen.
+    // Users may read their own record and their own role.
     door.call(&both, "auth/user/get", json!({"name": "u-both"})).await;
     door.call(&both, "auth/role/get", json!({"role": "both"})).await;
     assert!(methods.contains(LAST) && principals.last().is_some_and(|last| last.kind == "root"));
@@ -492,7 +493,7 @@ async fn compacting_takes_the_right_to_write_every_key_or_a_right_of_its_own() {
         door.add_role(&root, name, &[rule]).await;
         door.add_user(&root, name, "pw", Some(name)).await;
         door.call(&root, "kv/put", json!({"key": b64("k")})).await;
-        // The second one has nothing to compact, and never reaches the log.
+        // The second request has nothing to compact, and never reaches the log.
         for target in ["/v1/compact?keep_revisions=0", "/v1/compact?keep_revisions=1000"] {
             assert_eq!(door.status(&Who::Basic(name, "pw"), "POST", target, "").await, status, "{name}: {target}");
         }

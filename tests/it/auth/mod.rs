@@ -1,6 +1,6 @@
-//! Users, roles and tokens over real doors: etcd's rules and texts, tokens that count on every member,
-//! revocation, and no secret anywhere. Who may do what, for every route and method: `matrix`; who did
-//! what: `audit`.
+//! Users, roles and tokens through the real APIs: etcd's rules and error texts, tokens that are valid on every member,
+//! revocation, and no leaked secrets. `matrix` tests the rights for every route and method, and `audit` tests the audit
+//! log.
 
 mod accounts;
 mod administration;
@@ -21,10 +21,10 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// From a revocation to the end of what it ends, with room for a busy machine.
+/// The time within which a revocation must end open watches, with a margin for a busy machine.
 const CUT: Duration = Duration::from_secs(1);
 
-/// How a request says who it is from.
+/// The credentials that a request carries.
 #[derive(Debug, Clone)]
 enum Who {
     Nobody,
@@ -42,7 +42,7 @@ impl Who {
     }
 }
 
-/// One member's door.
+/// An HTTP client for one member.
 #[derive(Debug, Clone)]
 struct Door {
     http: reqwest::Client,
@@ -66,7 +66,7 @@ impl Door {
         self.ask(who, method, target, body).await.status().as_u16()
     }
 
-    /// A call of etcd's that succeeds.
+    /// Calls etcd's JSON gateway and expects success.
     async fn call(&self, who: &Who, path: &str, body: Value) -> Value {
         let answer = self.ask(who, "POST", &format!("/v3/{path}"), &body.to_string()).await;
         let (status, text) = (answer.status(), answer.text().await.unwrap());
@@ -74,7 +74,7 @@ impl Door {
         serde_json::from_str(&text).unwrap()
     }
 
-    /// One that is refused: the code and the text.
+    /// Calls etcd's JSON gateway and expects an error. Returns its code and message.
     async fn refusal(&self, who: &Who, path: &str, body: Value) -> (i64, String) {
         let answer = self.ask(who, "POST", &format!("/v3/{path}"), &body.to_string()).await;
         let (status, text) = (answer.status(), answer.text().await.unwrap());
@@ -89,7 +89,7 @@ impl Door {
         Who::Token(answer["token"].as_str().unwrap().to_owned())
     }
 
-    /// Root, and authentication on; a token of root's.
+    /// Creates root, turns authentication on, and returns a token for root.
     async fn secured(&self) -> Who {
         self.add_user(&Who::Nobody, "root", "rootpw", None).await;
         self.call(&Who::Nobody, "auth/user/grant", json!({"user": "root", "role": "root"})).await;
@@ -104,7 +104,7 @@ impl Door {
         }
     }
 
-    /// A role with permissions on ranges; `""` as the end is the key alone.
+    /// Creates a role with permissions on key ranges. An empty range end means a single key.
     async fn add_role(&self, by: &Who, name: &str, permissions: &[(&str, &str, &str)]) {
         self.call(by, "auth/role/add", json!({"name": name})).await;
         for (access, key, end) in permissions {
@@ -223,12 +223,12 @@ async fn rest_takes_tokens_and_passwords_and_says_what_is_missing() {
     for open in ["/livez", "/readyz", "/health", "/version", "/metrics", "/openapi.yaml", "/"] {
         assert_eq!(door.status(&Who::Nobody, "GET", open, "").await, 200, "{open}");
     }
-    // A change of the password ends what was remembered at once.
+    // A password change invalidates the cached password and existing tokens at once.
     door.call(&root, "auth/user/changepw", json!({"name": "ann", "password": "new"})).await;
     assert_eq!(door.status(&basic, "GET", "/v1/kv/app/a", "").await, 401);
     assert_eq!(door.status(&token, "GET", "/v1/kv/app/a", "").await, 401);
     assert_eq!(door.status(&Who::Basic("ann", "new"), "GET", "/v1/kv/app/a", "").await, 200);
-    // Users, and the token, outlive the process.
+    // Users and tokens survive a restart.
     let node = node.restart().await;
     let door = Door::new(node.url());
     assert_eq!(door.status(&Who::Basic("ann", "new"), "GET", "/v1/kv/app/a", "").await, 200);
@@ -247,7 +247,7 @@ async fn a_token_lasts_while_it_is_used_and_no_longer() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert_eq!(door.status(&idle, "GET", "/v1/kv/a", "").await, 401);
-    // Nothing is written meanwhile: time goes on all the same.
+    // A token expires even while nothing is written.
     eventually("an unused token ends", Duration::from_secs(20), async || {
         tokio::time::sleep(Duration::from_secs(5)).await;
         door.status(&root, "GET", "/v1/kv/a", "").await == 401
@@ -255,7 +255,7 @@ async fn a_token_lasts_while_it_is_used_and_no_longer() {
     .await;
 }
 
-/// Reads a stream until it ends, and gives what came.
+/// Reads a stream until it ends or its watch is cancelled, and returns the text.
 async fn until_end(mut stream: Response) -> String {
     let mut text = String::new();
     while let Ok(Some(chunk)) = stream.chunk().await {
@@ -326,7 +326,7 @@ async fn a_revocation_counts_everywhere_at_once_and_ends_open_watches() {
             _ => {}
         }
     }
-    // Whoever turns authentication on ends the watches of nobody.
+    // Turning authentication on ends anonymous watches.
     doors[0].call(&root, "auth/disable", json!({})).await;
     for door in &doors[1..] {
         eventually("it is off everywhere", Duration::from_secs(5), async || {
@@ -364,7 +364,7 @@ fn files_below(path: &Path, found: &mut Vec<std::path::PathBuf>) {
     }
 }
 
-/// Passwords and tokens that must be nowhere but where their clients keep them.
+/// Passwords and tokens must exist in plain text only on the client.
 #[tokio::test]
 async fn no_secret_is_in_the_log_in_snapshots_in_metrics_or_in_what_the_process_says() {
     let mut cluster =

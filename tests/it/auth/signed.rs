@@ -1,4 +1,4 @@
-//! Tokens as etcd has them with `--auth-token=jwt`. Those of an identity provider: `scripts/oidc.sh`.
+//! Signed tokens, as with etcd's `--auth-token=jwt`. `scripts/oidc.sh` tests an identity provider's tokens.
 
 use super::{Door, Who, b64, node};
 use crate::support::grpc::{self, Etcd};
@@ -32,7 +32,7 @@ async fn a_signed_token_is_disturbed_by_nobody_elses_roles() {
     door.call(&ann, "kv/put", put.clone()).await;
     assert_eq!(door.status(&ann, "GET", "/v1/kv/a1", "").await, 200);
     assert_eq!(door.status(&ann, "GET", "/v1/kv/x", "").await, 403);
-    // It is the member's key that counts, not what a process remembers.
+    // Changes to the user's own roles or password do affect the token.
     door.call(&root, "auth/user/revoke", json!({"name": "ann", "role": "app"})).await;
     assert_eq!(door.refusal(&ann, "kv/put", put).await.1, "etcdserver: permission denied");
     door.call(&root, "auth/user/changepw", json!({"name": "ann", "password": "new"})).await;

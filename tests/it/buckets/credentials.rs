@@ -1,4 +1,4 @@
-//! Credentials and endpoints as the vendors' commands take them, and what a failed connection says.
+//! Credentials and endpoints in the forms that the cloud vendors' tools accept, and the errors for failed connections.
 
 use super::server::{answer, refuse};
 use super::{PROMISED, Rig, assert_says};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tenure::env::{Clock, SystemClock};
 use tenure::net::tls::{Issued, Validity, self_signed};
 
-/// The bucket is empty, so `backup status` always has a complaint.
+/// Returns the error of `backup status`, which always fails because the bucket is empty.
 async fn fetch_complaint(rig: &Rig) -> String {
     rig.run(&["backup", "status"]).await.exits(1).error
 }

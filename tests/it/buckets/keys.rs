@@ -1,9 +1,9 @@
-//! Key files that are no keys, and key objects that a lifecycle rule deletes.
+//! Key files that hold the wrong kind of key, and key objects that a lifecycle rule deletes.
 
 use super::{LONG, PROMISED, Rig, assert_says, wait_for_alarm};
 
 const SSH_KEY: &str = "-----BEGIN OPENSSH PRIVATE KEY-----\nnot a real key\n";
-/// 0.2.0 wrote these backups with such a key file.
+/// Backups that 0.2.0 wrote with `SSH_KEY` as the key file.
 const WEAK_BACKUPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/backups-ssh-key");
 
 #[tokio::test(flavor = "multi_thread")]

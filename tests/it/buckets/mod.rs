@@ -17,9 +17,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Every refusal must end in a whole backup or an alarm within this time.
+/// Every refusal must lead to a complete backup or an alarm within this time.
 const PROMISED: Duration = Duration::from_secs(30);
-/// For work that is slow in a debug build.
+/// The timeout for work that is slow in a debug build.
 const LONG: Duration = Duration::from_secs(120);
 
 struct Rig {
@@ -55,7 +55,7 @@ impl Rig {
         self.variables.extend(variables.iter().map(|(name, value)| (*name, (*value).to_owned())));
     }
 
-    /// Writes a file, and names it in the variable.
+    /// Writes a file and sets the environment variable to its path.
     fn set_file(&mut self, variable: &'static str, content: impl AsRef<[u8]>) {
         let path = self.files.path().join(variable);
         std::fs::write(&path, content).unwrap();
@@ -98,7 +98,7 @@ impl Rig {
     }
 }
 
-/// Returns the new revision.
+/// Writes a key and returns the new revision.
 async fn write_key(node: &Node) -> u64 {
     let answer: Value = Client::of(&node.url()).answer("PUT", "/v1/kv/k", "v").await.json().await.unwrap();
     answer["revision"].as_u64().unwrap()

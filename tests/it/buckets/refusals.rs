@@ -1,4 +1,4 @@
-//! What stores refuse, and what the backup does then.
+//! How the backup reacts when the object store refuses requests.
 
 use super::server::{CHECKSUM, Call, delay, refuse};
 use super::{LONG, PROMISED, Rig, assert_says, read_alarm, wait_for_alarm, write_key};
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A valid part of the log with no entries.
+/// Returns a valid log part with no entries.
 fn build_empty_part() -> Bytes {
     let magic = b"TENLOG\x00\x01";
     [&magic[..], &crc32c::crc32c(magic).to_le_bytes()].concat().into()
@@ -34,7 +34,7 @@ async fn a_conflict_counts_as_stored_only_if_the_same_entries_are_there() {
     let node = rig.start().await;
     rig.check_backup(&node, PROMISED).await;
 
-    // The write succeeds, but the member is told otherwise. It then encrypts the same entries again.
+    // The write succeeds, but the member gets an error. It then encrypts the same entries again.
     rig.server.set_rule(|call, objects| {
         (call.writes("/log/") && !objects.contains_key(&call.key)).then(|| {
             objects.insert(call.key.clone(), call.body.clone());

@@ -1,6 +1,8 @@
-//! A bucket in memory that follows the documented limits of S3 and its kin. A test adds the refusals that it needs.
+//! An in-memory bucket that follows the documented limits of S3 and compatible stores. Each test adds the refusals that
+//! it needs.
 //!
-//! Always on: pages of 1,000 objects, no bulk delete, checked checksums, and parts of one size of at least 5 MiB.
+//! These rules always apply: pages of 1,000 objects, no bulk delete, verified checksums, and equal-sized parts of at
+//! least 5 MiB.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -30,7 +32,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// A header or a parameter, or "" if there is none.
+    /// Returns a header or query parameter, or "" if there is none.
     pub(super) fn get(&self, name: &str) -> &str {
         self.headers
             .get(name)

@@ -14,7 +14,7 @@ use tenure_cli::client::Entry;
 
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Two to five pieces that mean something to shells, URLs or file formats.
+/// Returns two to five random fragments that are special to shells, URLs or file formats.
 fn random_bytes(rng: &mut StdRng) -> Vec<u8> {
     let pieces = b"---|-v|\r\n|\n|\t| |'|\"|\\|%s|%2F|$a|`|#|?|&|+|/|..|[1-2]|{a,b}|5432|\x1b|\xc3\xbc|\xc2\x85|\xff";
     let pieces: Vec<&[u8]> = pieces.split(|byte| *byte == b'|').collect();

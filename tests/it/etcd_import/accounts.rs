@@ -1,4 +1,5 @@
-//! Users, roles and logins: from a Tenure member in an etcd's place, and from a real etcd where one is installed.
+//! Importing users and roles, and logging in to the source. The source is a Tenure member, or a real etcd if one is
+//! installed.
 
 use super::{Import, PATIENCE, ended, import, real_etcd};
 use crate::support::grpc::{Etcd as Raw, etcd};
@@ -14,7 +15,7 @@ use tonic::transport::Channel;
 const READ: i32 = 0;
 const READWRITE: i32 = 2;
 
-/// A client that has logged in.
+/// Returns a client that is logged in as this user.
 async fn logged_in(address: &str, name: &str, password: &str) -> Result<Etcd, EtcdError> {
     let login = Login::Password { name: name.to_owned(), password: password.to_owned() };
     Etcd::connect(vec![Endpoint::parse(address).unwrap()], login).await.map(|(etcd, _)| etcd)
@@ -28,7 +29,7 @@ fn permission(perm_type: i32, key: &str, range_end: &str) -> Permission {
     Permission { perm_type, key: key.to_owned().into(), range_end: range_end.to_owned().into() }
 }
 
-/// Root, who turns authentication on.
+/// Creates root, turns authentication on, and returns a client logged in as root.
 async fn secure(address: &str, password: &str) -> Etcd {
     let (etcd, _) = Etcd::connect(vec![Endpoint::parse(address).unwrap()], Login::Nobody).await.unwrap();
     etcd.add_user("root", password.to_owned()).await.unwrap();
@@ -38,7 +39,7 @@ async fn secure(address: &str, password: &str) -> Etcd {
     logged_in(address, "root", password).await.unwrap()
 }
 
-/// Keys, and people with rights on them.
+/// Creates some keys, and users with rights on them.
 async fn people(root: &Etcd) {
     let put = |key: &str| Write::Put { key: key.to_owned().into(), value: "1".into(), lease: 0 };
     root.write(vec![put("app/a"), put("app/b"), put("other")]).await.unwrap();
@@ -55,7 +56,7 @@ async fn people(root: &Etcd) {
 
 type Rights = BTreeMap<String, Vec<String>>;
 
-/// Everybody's roles, and what every role permits.
+/// Returns the roles of every user and the permissions of every role.
 async fn rights(root: &Etcd) -> (Rights, Rights) {
     let (mut users, mut roles) = (Rights::new(), Rights::new());
     for name in root.users().await.unwrap() {
@@ -73,7 +74,7 @@ async fn keys(etcd: &Etcd) -> u64 {
     etcd.count().await.unwrap().0
 }
 
-/// Copies all of it, whatever stands at the source.
+/// Checks that keys, users and roles are all imported from `source`, which may be Tenure or etcd.
 async fn all_of(source: &str) {
     let root = secure(source, "root-canary").await;
     people(&root).await;
@@ -93,7 +94,7 @@ async fn all_of(source: &str) {
     assert!(!format!("{out}{err}").contains("canary"), "{out}{err}");
     assert_eq!(told["roles"].as_array().unwrap().len(), 3, "{out}");
     auth(target.address()).await.auth_enable(etcd::AuthEnableRequest {}).await.unwrap();
-    // Root's password came over, since it was used; the others' did not.
+    // Root's password was copied because the import used it. The other passwords were not.
     let here = logged_in(target.address(), "root", "root-canary").await.unwrap();
     assert_eq!(rights(&here).await, rights(&root).await);
     assert_eq!(keys(&here).await, keys(&root).await);
@@ -150,7 +151,7 @@ async fn who_reads_and_who_writes_is_said_in_several_ways() {
         (url("root:canary"), &[here], &[], "authentication failed"),
         (source.url(), &[], &["--etcd-user", "root:p:w"], "user name is empty"),
         (source.url(), &[("TENURE_USER", "root:canary")], &["--etcd-user", "root:p:w"], "authentication failed"),
-        // Who may read some keys only.
+        // This user may read only some of the keys.
         (source.url(), &[here], &["--etcd-user", "ann:ann-canary"], "permission denied"),
     ] {
         let (code, said) = run(&source, env, args).await;
@@ -173,12 +174,12 @@ async fn who_reads_and_who_writes_is_said_in_several_ways() {
         assert_eq!(rights(&own).await, rights(&root).await);
         assert_eq!(keys(&own).await, 3);
     }
-    // Who was here keeps what is allowed here, and that is said.
+    // A user that already exists on the target keeps its rights there, and the import reports that.
     own.take_role("bob", "app").await.unwrap();
     let (code, said) = run(&source.url(), &[here], &["--replace", "--etcd-user", "root:p:w"]).await;
     assert!(code == 0 && said.contains("with other rights: left as it was"), "{said}");
     assert_eq!(own.roles_of("bob").await.unwrap(), Some(vec![]));
-    // Keys can be read by others than root; users cannot.
+    // A user other than root can read the keys, but not the users.
     let (code, said) = run(&source.url(), &[here], &["--replace", "--etcd-user", "reader:reader-canary"]).await;
     assert!(code == 0 && said.contains("users and roles are not copied"), "{said}");
     let fresh = Node::start().await;
@@ -188,7 +189,7 @@ async fn who_reads_and_who_writes_is_said_in_several_ways() {
     assert_eq!((fresh.users().await.unwrap(), keys(&fresh).await), (vec![], 3));
 }
 
-/// A login that ends meanwhile, and rights that change meanwhile.
+/// Checks that a running import survives the end of its login, and picks up changed rights.
 async fn follows(source: &str) {
     let root = secure(source, "root-canary").await;
     people(&root).await;
@@ -196,7 +197,7 @@ async fn follows(source: &str) {
     let here = Etcd::connect(vec![Endpoint::parse(target.address()).unwrap()], Login::Nobody).await.unwrap().0;
     let mut following = Import::start_with(source, &target.url(), &["--etcd-user", "root:root-canary"]);
     following.says("synced at revision").await;
-    // Every token of root's ends with that, whoever had it.
+    // Setting root's password invalidates all of root's tokens, including the import's.
     let mut changing = auth_as(source).await;
     changing.set_password("root", "root-canary").await;
     let root = logged_in(source, "root", "root-canary").await.unwrap();
@@ -220,7 +221,7 @@ struct Passwords {
     token: String,
 }
 
-/// With a token of its own, for what the client of the import has no method for.
+/// Logs in as root separately, for calls that the import's client does not offer.
 async fn auth_as(address: &str) -> Passwords {
     let mut client = auth(address).await;
     let request = etcd::AuthenticateRequest { name: "root".into(), password: "root-canary".into() };

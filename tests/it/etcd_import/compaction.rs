@@ -1,5 +1,5 @@
-//! History that the source forgets while it is copied and followed: what was missed is copied again, and nothing
-//! that went meanwhile stays.
+//! The source compacts its history while it is being copied or followed. The import must copy again, and must not keep
+//! keys that were deleted in the meantime.
 
 use super::{Import, PATIENCE, content, real_etcd};
 use crate::support::grpc::{Etcd, delete_op, etcd, put_op};
@@ -11,15 +11,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// So many that a copy takes several pages, which double from 100 keys on.
+/// Enough keys for a copy to take several pages. The page size starts at 100 keys and doubles.
 const KEYS: usize = 12_800;
-/// More than a connection, what stands between it and a watch, and the memory of recent changes hold.
+/// More changes than fit into the connection, the watch's buffers and the in-memory history together.
 const MISSED: usize = 1_000;
 const MISSED_BYTES: usize = 60_000;
-/// Of a copy's writes: some pages of them, and far from all.
+/// The bytes that the gate forwards before it closes: a few pages of the copy, but far from all.
 const LET_THROUGH: usize = 64 << 10;
 
-/// The way to a target, which shuts in the middle of a copy until it is opened.
+/// A TCP proxy in front of the target. It stalls in the middle of a copy until the test opens it.
 struct Gate {
     url: String,
     is_shut: watch::Receiver<bool>,
@@ -69,7 +69,7 @@ async fn many(from: &Etcd) {
     }
 }
 
-/// Changes, deletes, and forgets everything before.
+/// Writes and deletes keys, then compacts all earlier history.
 async fn churn(from: &Etcd, value: &str, times: usize) {
     let mut revision = 0;
     for n in 0..times {
@@ -90,7 +90,7 @@ async fn while_it_is_copied(address: &str) {
     many(&from).await;
     let mut gate = Gate::before(&target).await;
     let mut import = Import::start(address, &gate.url);
-    // It waits for its write, and reads the next page only after that.
+    // The import blocks on its write, and does not read the next page until that completes.
     gate.shuts().await;
     churn(&from, "1", 20).await;
     gate.open.send_replace(true);

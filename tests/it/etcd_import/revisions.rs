@@ -1,4 +1,4 @@
-//! Clients that move over with an import still hold the source's revisions.
+//! Clients that switch over after an import still hold revisions from the source.
 
 use super::{PATIENCE, ended, two};
 use crate::support::eventually;

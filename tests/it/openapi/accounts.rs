@@ -3,7 +3,7 @@
 use super::{Headers, JSON, NO_HEADERS, Run};
 use serde_json::json;
 
-/// `root:rootpw`.
+/// Basic authentication for `root:rootpw`.
 const ROOT: Headers<'static> = &[("authorization", "Basic cm9vdDpyb290cHc="), ("content-type", "application/json")];
 
 pub(super) async fn drive(run: &mut Run) {

@@ -26,7 +26,7 @@ pub(super) async fn rate_limits(run: &mut Run) {
         run.drive("rateTake", &format!("/v1/ratelimits/user:7?{wrong}"), NO_HEADERS, "", 400).await;
         run.drive("rateGet", &format!("/v1/ratelimits/user:7?{wrong}"), NO_HEADERS, "", 400).await;
     }
-    // What is kept is hidden from ranges that merely cover it, and found by those that ask for it.
+    // The stored state is hidden from ranges that merely cover it, and visible to those that ask for its prefix.
     let hidden = run.send("GET", "/v1/kv?prefix=_ten&count_only", NO_HEADERS, "").await.json();
     assert_eq!(hidden["count"], json!(0));
     let kept = run.send("GET", "/v1/kv?prefix=_tenure/ratelimits/", NO_HEADERS, "").await.json();
@@ -38,7 +38,7 @@ pub(super) async fn rate_limits(run: &mut Run) {
     assert_eq!(run.drive("rateGet", target, NO_HEADERS, "", 200).await.json()["remaining"], json!(2));
 }
 
-/// Every operation that changes the store obeys a fence, and does nothing when it does not hold.
+/// Every operation that changes the store honours a fence, and does nothing if the fence does not hold.
 pub(super) async fn fences(run: &mut Run) {
     // The server releases these some time after the streams that held them were closed.
     for kind in ["locks", "semaphores", "elections"] {
@@ -47,8 +47,8 @@ pub(super) async fn fences(run: &mut Run) {
         eventually("earlier claims are released", Duration::from_secs(30), is_released).await;
     }
     let before = run.send("GET", "/v1/hash", NO_HEADERS, "").await.json();
-    // Renewing changes nothing that a fence could guard, members and users are no part of the
-    // store, and a restore ends whatever a fence could stand for.
+    // These operations take no fence. A renewal changes nothing that a fence could guard, members and users are not
+    // part of the store, and a restore ends every claim that a fence could refer to.
     let is_elsewhere = |operation: &Operation| {
         let id = operation.id.as_str();
         matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore")
@@ -70,7 +70,8 @@ pub(super) async fn fences(run: &mut Run) {
             "electionProclaim" => "v",
             _ => "",
         };
-        // Keeping more than there is asks for nothing, so nothing is refused.
+        // Some plain targets would not be refused. For example, a compaction that keeps more revisions than exist does
+        // nothing.
         let claim = operation.path.contains("{lease}");
         let target = match operation.id.as_str() {
             "compact" => "/v1/compact?revision=2".to_owned(),
@@ -93,7 +94,7 @@ pub(super) async fn fences(run: &mut Run) {
         let answer = run.send(&operation.method, &target, headers, body).await;
         run.note(operation, "with a malformed fence", &answer, 400);
     }
-    // What was there before may have run out meanwhile.
+    // Keys from earlier steps may have expired in the meantime, so ignore expiries.
     for keys in ["", "&prefix=_tenure/"] {
         let target = format!("/v1/watch?after={}&wait=1ms{keys}", before["revision"]);
         let told = run.send("GET", &target, NO_HEADERS, "").await.json();
@@ -113,7 +114,7 @@ pub(super) fn changes_claims(operation: &Operation) -> bool {
     claims && operation.method != "GET"
 }
 
-/// Reads a stream until a line holds `word`, and closes it.
+/// Reads a stream until it contains `word`, then closes it.
 async fn until(run: &mut Run, id: &str, target: &str, headers: Headers<'_>, word: &str) -> String {
     let operation = CONTRACT.by_id(id);
     let method = reqwest::Method::from_bytes(operation.method.as_bytes()).unwrap();
@@ -137,7 +138,7 @@ async fn until(run: &mut Run, id: &str, target: &str, headers: Headers<'_>, word
     String::from_utf8(answer.body).unwrap()
 }
 
-/// Another's claim on `lock`, `semaphore` or `election`, of the lease that the test keeps.
+/// Drives the refusals that locks, semaphores and elections share, and leaves a claim named `driven` on lease `c9`.
 async fn shared_refusals(run: &mut Run, kind: &str, ask: &str) {
     let (root, hold) = (format!("/v1/{kind}s"), format!("{kind}Hold"));
     run.drive("leaseGrant", &format!("/v1/leases?ttl=1h&id={}", kind.len() + 160), NO_HEADERS, "", 201).await;
@@ -159,7 +160,7 @@ async fn shared_refusals(run: &mut Run, kind: &str, ask: &str) {
     if kind == "lock" {
         run.drive("leaseGrant", "/v1/leases?ttl=1h&id=c9", NO_HEADERS, "", 201).await;
     }
-    // For the tests of fences and idempotency keys.
+    // The tests of fences and idempotency keys use this claim.
     let driven = format!("{root}/driven?lease=c9{limit}");
     run.drive(ask, &driven, NO_HEADERS, "", 200).await;
     run.drive(ask, &driven, NO_HEADERS, "", 200).await;
@@ -198,7 +199,7 @@ pub(super) async fn locks(run: &mut Run) {
     assert_eq!((&state["holder"]["lease"], state["waiters"].as_array().unwrap().len()), (&json!(lease), 1));
     let page = run.drive("lockList", "/v1/locks?prefix=a/&limit=1", NO_HEADERS, "", 200).await.json();
     assert_eq!((&page["items"][0]["name"], page["items"].as_array().unwrap().len()), (&json!("a/b"), 1));
-    // A fence that holds lets the write pass; after the lock was taken away it does not.
+    // The fenced write succeeds while the lock is held, and fails after the lock is broken.
     let good = format!("a%2Fb={token}");
     run.drive("kvPut", "/v1/kv/guarded", &[("tenure-fence", &good)], "1", 201).await;
     let compare = json!({"if": [{"lock": "a/b", "token": token}], "then": []}).to_string();
@@ -233,7 +234,7 @@ pub(super) async fn semaphores(run: &mut Run) {
     assert_eq!((other.code().as_deref(), &other.json()["limit"]), (Some("limit-mismatch"), &json!(3)));
     run.drive("semaphoreHold", "/v1/semaphores/s/hold?permits=2&wait=0s", NO_HEADERS, "", 409).await;
     let waiting = run.drive("semaphoreAcquire", "/v1/semaphores/s?permits=2&enqueue", NO_HEADERS, "", 202).await.json();
-    // One permit is free, but nobody passes whoever waits.
+    // One permit is free, but a new claim may not overtake a waiter.
     run.drive("semaphoreAcquire", "/v1/semaphores/s?permits=1&wait=20ms", NO_HEADERS, "", 409).await;
     let claim = format!("/v1/semaphores/s/claims/{}", two["lease"].as_str().unwrap());
     run.drive("semaphoreRelease", &claim, NO_HEADERS, "", 200).await;

@@ -1,4 +1,4 @@
-//! Every documented answer about leases and TTLs.
+//! Every documented response for leases and TTLs.
 
 use super::*;
 
@@ -43,7 +43,7 @@ async fn ttls(run: &mut Run) {
     assert_eq!(stays["ttl_ms"], Value::Null);
     run.drive("ttlDelete", "/v1/ttl/none", NO_HEADERS, "", 404).await;
     run.drive("ttlGet", "/v1/ttl/brief", NO_HEADERS, "", 200).await;
-    // Setting and clearing it made no version.
+    // Setting and clearing the TTL created no new version.
     let entry = run.drive("kvGet", "/v1/kv/brief?format=json", NO_HEADERS, "", 200).await.json();
     assert_eq!((&entry["version"], entry.get("lease")), (&json!(2), None));
 }
@@ -83,7 +83,7 @@ async fn lists(run: &mut Run) {
     let next = format!("/v1/leases?cursor={}", first["next"].as_str().expect("a second lease"));
     let link = linked.header("link").expect("a link to the next page");
     assert_eq!(link, format!("</v1/leases?limit=1&cursor={}>; rel=\"next\"", first["next"].as_str().unwrap()));
-    // Some of the leases here are of single keys, and are not listed.
+    // The implicit leases of keys with their own TTL are not listed.
     assert_eq!(count(&run.drive("leaseList", &next, NO_HEADERS, "", 200).await.json()), Some(1));
     let named = run.drive("leaseList", "/v1/leases?prefix=worker", NO_HEADERS, "", 200).await.json();
     assert_eq!((count(&named), &named["more"]), (Some(1), &json!(false)));
@@ -99,7 +99,7 @@ async fn held(run: &mut Run) {
     run.drive("leaseHold", "/v1/leases/b1/hold?every=1s", JSON, r#"{"every":"500ms"}"#, 400).await;
     run.drive("leaseHold", "/v1/leases/b1/hold", &[("content-type", "text/plain")], "every=1s", 415).await;
     let url = format!("{}/v1/leases/b1/hold?every=100ms", run.node.url());
-    // The head comes after the first renewal; the body ends when the lease has.
+    // The headers arrive after the first renewal, and the body ends when the lease does.
     let stream = run.client.post(url).send().await.expect("an answer");
     run.drive("leaseRevoke", "/v1/leases/b1", NO_HEADERS, "", 200).await;
     let answer = Run::received(stream).await;

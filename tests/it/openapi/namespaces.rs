@@ -1,4 +1,4 @@
-//! Namespaces, and what is answered for one that is not there.
+//! The namespace operations, and the responses for a namespace that does not exist.
 
 use super::{CONTRACT, JSON, NO_HEADERS, Run, plain_target};
 use serde_json::json;
@@ -44,7 +44,7 @@ pub(super) async fn drive(run: &mut Run) {
     run.drive("namespaceDelete", "/v1/namespaces/team-a?confirm=team-a", NO_HEADERS, "", 404).await;
 }
 
-/// Whatever can be asked in a namespace is refused in one that is not there.
+/// Every operation that takes `ns` returns 404 for a namespace that does not exist.
 async fn nowhere(run: &mut Run) {
     for operation in CONTRACT.operations.iter().filter(|o| o.parameters.iter().any(|p| p["name"] == json!("ns"))) {
         let target = plain_target(operation);

@@ -1,10 +1,10 @@
-//! The proof of watches on three real processes: a thousand streams of every form are held against one record of
-//! all changes while members are killed, told to stop, stand still and are cut off, history is taken away, and
-//! some readers stall. Nothing may be lost, doubled, out of order or in pieces, and memory stays bounded.
+//! Checks the watch guarantees on three real processes. A thousand streams of every form are compared with one record
+//! of all changes, while members are killed, stopped, paused and partitioned, history is compacted, and some readers
+//! stall. No event may be lost, duplicated or reordered, no revision may be split, and memory must stay bounded.
 //!
-//! It goes on for `TENURE_PROOF_SECONDS`, and longer (three times that at most) until `TENURE_PROOF_EVENTS` were
-//! delivered. `TENURE_PROOF_STREAMS` and `TENURE_PROOF_WRITERS` ask for more than the short form, and
-//! `TENURE_PROOF_SEED` for the choices of an earlier run.
+//! The test runs for `TENURE_PROOF_SECONDS`, and up to three times as long until `TENURE_PROOF_EVENTS` events have been
+//! delivered. `TENURE_PROOF_STREAMS` and `TENURE_PROOF_WRITERS` scale it beyond the short form, and `TENURE_PROOF_SEED`
+//! repeats the random choices of an earlier run.
 
 mod oracle;
 mod reader;
@@ -24,9 +24,9 @@ use tokio::task::JoinSet;
 
 const MEMBERS: usize = 3;
 const LONG: Duration = Duration::from_secs(90);
-/// How much of history a compaction leaves.
+/// The number of revisions that a compaction keeps.
 const KEPT: i64 = 60;
-/// What a member may hold in memory in the debug build, whatever its readers do: 1,000 streams, the ring, the
+/// The memory limit for a member in the debug build, whatever its readers do. It covers 1,000 streams, the ring, the
 /// member's budget for streams, caches, and the log's tail.
 const RSS_MAX: u64 = 700 << 20;
 
@@ -34,7 +34,7 @@ fn setting(name: &str, default: u64) -> u64 {
     crate::support::settings::env_number(name).unwrap_or(default)
 }
 
-/// Which keys a stream follows, and how that is asked for.
+/// Picks random keys for a stream to watch. Returns them as a mask, with the query that selects them.
 fn targets(rng: &mut StdRng) -> (Vec<bool>, String) {
     let mut wanted = vec![false; ALL_KEYS];
     let mut query = String::new();
@@ -79,7 +79,7 @@ fn readers(streams: usize, seed: u64, shared: &Arc<Shared>) -> JoinSet<Result<Re
     set
 }
 
-/// What is done to members, one after the other, until the time is over.
+/// Injects one fault after another until the time is up, and counts them by kind.
 #[derive(Debug, Default)]
 struct Nemesis {
     kills: usize,
@@ -128,7 +128,7 @@ impl Nemesis {
     }
 }
 
-/// Takes history away behind the record.
+/// Repeatedly compacts history that is already in the record. Returns the number of successful compactions.
 async fn compact(shared: Arc<Shared>, stop: Arc<AtomicBool>, mut rng: StdRng) -> usize {
     let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build().unwrap();
     let mut done = 0;
@@ -150,7 +150,7 @@ async fn compact(shared: Arc<Shared>, stop: Arc<AtomicBool>, mut rng: StdRng) ->
     done
 }
 
-/// The most memory that any member was seen to use.
+/// Samples the members' resident memory, and returns the highest value seen.
 async fn most_memory(pids: Arc<std::sync::Mutex<Vec<Option<u32>>>>, stop: Arc<AtomicBool>) -> u64 {
     let mut most = 0;
     while !stop.load(Ordering::SeqCst) {
@@ -205,7 +205,7 @@ async fn every_stream_tells_everything_once_and_in_order_whatever_happens_to_mem
         writes.extend(writer.await.unwrap());
     }
     let (compactions, most) = (compactor.await.unwrap(), memory.await.unwrap());
-    // Whatever is still to expire does so before the end is looked for.
+    // Let the remaining TTLs expire before reading the final revision.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let end = cluster.status(cluster.leader().await).await["revision"].as_i64().unwrap();
     eventually("the record is complete", LONG, async || shared.record.lock().unwrap().last() >= end).await;

@@ -1,9 +1,10 @@
-//! What happened, and whether a watch tells it: the nine rules of a watch, and completeness across reconnects.
+//! A record of all changes, and a checker for watch streams. It checks the nine rules of a watch, and completeness
+//! across reconnects.
 //!
-//! The record is proved from within: every revision of the store changed some key, so a record that misses
-//! none is complete; versions, creations and former values follow from what came before. Each stream is then
-//! held against it: no event that was not asked for, none twice, none out of order, no revision in two
-//! pieces, nothing left out between two words of the stream, no bookmark ahead of an event.
+//! The record validates itself. Every revision of the store changes some key, so a record without a missing revision is
+//! complete. Versions, creations and previous values must follow from earlier changes. Each stream is then compared
+//! with the record: no unrequested, duplicate or reordered event, no split revision, nothing missing between two lines
+//! of the stream, and no bookmark ahead of an event.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -59,7 +60,7 @@ type State = Option<Former>;
 pub(super) struct Event {
     pub(super) key: usize,
     pub(super) after: State,
-    /// Of a delete.
+    /// The reason for a delete.
     pub(super) reason: String,
 }
 
@@ -69,12 +70,12 @@ pub(super) struct Record {
     first: i64,
     revisions: Vec<Vec<Event>>,
     states: BTreeMap<usize, Vec<(i64, State)>>,
-    /// Up to where history may have been taken away.
+    /// The revision up to which history may have been compacted.
     pub(super) compacted: i64,
 }
 
 impl Record {
-    /// Everything after this revision will be told.
+    /// Creates an empty record that starts after revision `first`.
     pub(super) fn after(first: i64) -> Self {
         Self { first, ..Self::default() }
     }
@@ -94,7 +95,7 @@ impl Record {
         states[..upto].last().and_then(|(_, state)| state.as_ref())
     }
 
-    /// Takes over what a stream of everything says of one revision.
+    /// Adds one revision from a stream that watches all keys. If the revision is already recorded, it must match.
     pub(super) fn append(&mut self, lines: &[Line]) -> Result<(), String> {
         let Some(revision) = lines.first().map(|line| line.revision) else { return Ok(()) };
         let events: Vec<Event> = lines.iter().map(event).collect::<Result<_, _>>()?;
@@ -140,7 +141,7 @@ fn event(line: &Line) -> Result<Event, String> {
     Ok(Event { key, after, reason: line.reason.clone() })
 }
 
-/// Whether a change can come after that state.
+/// Checks that an event is a valid successor of the state `before`.
 fn follows(revision: i64, event: &Event, before: Option<&Former>) -> Result<(), &'static str> {
     match (before, &event.after) {
         (None, None) => Err("deletes what is not there"),
@@ -154,7 +155,7 @@ fn follows(revision: i64, event: &Event, before: Option<&Former>) -> Result<(), 
     }
 }
 
-/// A former value is exact, or is missing because history was taken away.
+/// Checks that the previous value is exact, or is missing only because of compaction.
 fn former(record: &Record, key: usize, line: &Line) -> Result<(), String> {
     let before = record.state(key, line.revision - 1);
     match (&line.previous, before) {
@@ -165,18 +166,18 @@ fn former(record: &Record, key: usize, line: &Line) -> Result<(), String> {
     }
 }
 
-/// One stream: what it follows, and how far it has told everything.
+/// The checker for one stream: what the stream watches, and the revision up to which it has delivered everything.
 #[derive(Debug, Clone)]
 pub(super) struct Follower {
     pub(super) wanted: Vec<bool>,
     pub(super) puts: bool,
     pub(super) deletes: bool,
-    /// Former values were asked for.
+    /// Whether the stream requested previous values.
     pub(super) prev: bool,
     pub(super) position: i64,
-    /// Events of a revision whose last has not come.
+    /// The events of a revision whose last event has not arrived yet.
     partial: Vec<Line>,
-    /// The state that is being told.
+    /// The initial state received so far, while a listing is in progress.
     listing: Option<BTreeMap<usize, Former>>,
     pub(super) events: u64,
     pub(super) bookmarks: u64,
@@ -199,7 +200,7 @@ impl Follower {
         }
     }
 
-    /// A new connection: half a revision counts for nothing. With `listing` the state comes first.
+    /// Starts a new connection, and discards a partly received revision. With `listing`, the initial state comes first.
     pub(super) fn connected(&mut self, listing: bool) {
         self.partial.clear();
         self.listing = listing.then(BTreeMap::new);
@@ -209,7 +210,7 @@ impl Follower {
         self.wanted[event.key] && if event.after.is_some() { self.puts } else { self.deletes }
     }
 
-    /// What is due first after the position, up to `upto`.
+    /// Returns the next revision that the stream must deliver, up to `upto`, with its events.
     fn due<'a>(&self, record: &'a Record, upto: i64) -> Option<(i64, Vec<&'a Event>)> {
         (self.position + 1..=upto.min(record.last())).find_map(|revision| {
             let events: Vec<&Event> = record.at(revision).iter().filter(|event| self.wants(event)).collect();
@@ -217,7 +218,7 @@ impl Follower {
         })
     }
 
-    /// Everything up to this revision is said to have been told.
+    /// Checks that the stream has really delivered everything up to `revision`, and advances the position.
     fn reach(&mut self, record: &Record, revision: i64) -> Result<(), String> {
         if revision < self.position {
             return Err(format!("back from {} to {revision}", self.position));
@@ -232,7 +233,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Judges the next line. The record reaches at least to its revision.
+    /// Checks the stream's next line. The record must already include the line's revision.
     pub(super) fn told(&mut self, record: &Record, line: Line) -> Result<(), String> {
         match line.kind.as_str() {
             "put" if line.initial => self.listed(&line),
@@ -253,7 +254,7 @@ impl Follower {
         }
     }
 
-    /// What comes next was taken away: true only of what was.
+    /// Checks that events which the stream reports as compacted really were, and skips them.
     pub(super) fn compacted(&mut self, record: &Record, compacted: i64) -> Result<(), String> {
         if compacted <= self.position || compacted > record.compacted {
             return Err(format!("compacted at {compacted}, at {} of {}", self.position, record.compacted));
@@ -323,7 +324,7 @@ impl Follower {
     }
 }
 
-/// A checker that accepts a broken stream proves nothing.
+/// Tests the checker itself: one that accepts a broken stream proves nothing.
 mod self_test {
     use super::*;
 
@@ -352,7 +353,7 @@ mod self_test {
         Line { partial: true, ..line }
     }
 
-    /// 2: put 0; 3: put 0, put 7; 4: delete 0; 5: put 9.
+    /// Returns a valid stream. Revision 2 puts key 0, 3 puts keys 0 and 7, 4 deletes key 0, and 5 puts key 9.
     fn good() -> Vec<Line> {
         vec![
             put(2, 0, 1, 2),

@@ -1,4 +1,4 @@
-//! A reader of one stream: it comes back wherever it can, and now and then stalls or goes away by itself.
+//! The reader of one stream. It reconnects to any available member, and sometimes stalls or disconnects on purpose.
 
 use super::oracle::{ALL_KEYS, Follower, Line, Record};
 use super::stream::{Answer, Stream};
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Nothing for so long, not even a bookmark: the connection is given up.
+/// The reader reconnects if nothing arrives for this long, not even a bookmark.
 const SILENCE: Duration = Duration::from_secs(15);
 const AGAIN: Duration = Duration::from_millis(200);
 
@@ -18,9 +18,9 @@ const AGAIN: Duration = Duration::from_millis(200);
 pub(super) struct Shared {
     pub(super) record: Mutex<Record>,
     pub(super) addresses: Vec<String>,
-    /// How far the record goes.
+    /// The record's last revision.
     grown: watch::Sender<i64>,
-    /// Where readers are done.
+    /// The revision at which readers stop.
     end: AtomicI64,
     delivered: AtomicU64,
 }
@@ -42,7 +42,7 @@ impl Shared {
         self.grown.send_modify(|_| {});
     }
 
-    /// Events of all streams, as far as they were judged.
+    /// Returns the number of events checked so far, over all streams.
     pub(super) fn delivered(&self) -> u64 {
         self.delivered.load(Ordering::Relaxed)
     }
@@ -53,7 +53,7 @@ impl Shared {
 
     async fn reaches(&self, revision: i64) {
         let mut grown = self.grown.subscribe();
-        // The sender lives as long as this.
+        // This cannot fail, because `self` owns the sender.
         grown.wait_for(|last| *last >= revision).await.ok();
     }
 
@@ -73,16 +73,16 @@ pub(super) struct Reader {
     query: String,
     sse: bool,
     initial: bool,
-    /// Its position is where its first stream says that it begins.
+    /// Whether the reader takes its start position from the first response.
     from_now: bool,
     stalls: bool,
     leaves: bool,
-    /// The member that it asks first; whose every line becomes part of the record.
+    /// For a reader that feeds the record, the member that it connects to first.
     recorder: Option<usize>,
     gathered: Vec<Line>,
 }
 
-/// Why a stream is left.
+/// Why the reader stopped following a connection.
 enum Left {
     Done,
     Again,
@@ -135,7 +135,7 @@ impl Reader {
         self.follower.position >= self.shared.end()
     }
 
-    /// Reads until everything up to the end was told.
+    /// Reads, reconnecting as needed, until the stream has delivered everything up to the final revision.
     pub(super) async fn run(mut self) -> Result<Self, String> {
         let mut member = self.recorder.unwrap_or_else(|| self.rng.random_range(0..self.shared.addresses.len()));
         while !self.done() {
@@ -149,13 +149,13 @@ impl Reader {
         Ok(self)
     }
 
-    /// What to ask for, and with which headers.
+    /// Returns the target and headers of the next watch request.
     fn request(&mut self) -> (String, String) {
         let position = self.follower.position;
         let mut target = format!("/v1/watch?bookmarks=2s{}", self.query);
         let mut headers = String::new();
         if self.initial {
-            // The state anew each time, or where it was left.
+            // Either resume from the last position, or fetch the initial state again.
             if self.opened > 0 && self.rng.random_bool(0.5) {
                 target += &format!("&initial&after={position}");
                 self.follower.connected(false);
@@ -199,7 +199,7 @@ impl Reader {
             let line = match next {
                 Err(_) => return Left::Again,
                 Ok(Err(error)) => return self.after(&error),
-                // A clean end: the member is stopping, or said why just before.
+                // The stream ended cleanly: the member is stopping, or has just sent a problem.
                 Ok(Ok(None)) => return Left::Again,
                 Ok(Ok(Some(line))) => line,
             };
@@ -228,7 +228,7 @@ impl Reader {
         Left::Again
     }
 
-    /// Connections break; lines that are none do not come from that.
+    /// Decides what to do after an I/O error: reconnect if the connection broke, but fail on a malformed line.
     fn after(&self, error: &io::Error) -> Left {
         if error.kind() == io::ErrorKind::InvalidData { Left::Wrong(error.to_string()) } else { Left::Again }
     }

@@ -1,4 +1,5 @@
-//! One watch over a socket of its own, so that it can stand still for real: NDJSON or server-sent events.
+//! One watch, as NDJSON or server-sent events. It has its own socket, so that a stalled reader really blocks the
+//! server's writes.
 
 use super::oracle::Line;
 use std::collections::VecDeque;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Small, so that a reader that stands still is felt by the server soon.
+/// The buffer is small, so that the server soon notices a stalled reader.
 const RECEIVE_BUFFER: u32 = 8 << 10;
 const CONNECT: Duration = Duration::from_secs(10);
 
@@ -18,16 +19,16 @@ pub(super) struct Stream {
     /// How much of `body` is known to hold no newline.
     searched: usize,
     sse: bool,
-    /// Of the server-sent event that is being read.
+    /// The id of the server-sent event that is being read.
     id: Option<i64>,
     pub(super) starts_after: i64,
 }
 
-/// What a request for a stream was answered.
+/// The response to a watch request.
 #[derive(Debug)]
 pub(super) enum Answer {
     Opened(Box<Stream>),
-    /// The problem's text.
+    /// The HTTP status and the problem document.
     Refused(u16, String),
 }
 
@@ -72,7 +73,7 @@ impl Stream {
         Ok(Answer::Opened(Box::new(Self { socket, body: VecDeque::new(), searched: 0, sse, id: None, starts_after })))
     }
 
-    /// The next chunk of the body; false at its end.
+    /// Reads the next chunk of the body. Returns false at the end.
     async fn chunk(&mut self) -> io::Result<bool> {
         let mut size = String::new();
         if self.socket.read_line(&mut size).await? == 0 {
@@ -100,7 +101,7 @@ impl Stream {
         }
     }
 
-    /// The next line; `None` at a clean end. A line that breaks the form is an error of kind `InvalidData`.
+    /// Returns the next line, or `None` at a clean end. A malformed line is an `InvalidData` error.
     pub(super) async fn line(&mut self) -> io::Result<Option<Line>> {
         while let Some(text) = self.text().await? {
             let text = text.trim_ascii_end();

@@ -1,4 +1,4 @@
-//! Writers whose every value is unique, and what became of each write.
+//! Writers that write unique values and record the outcome of each write.
 
 use super::oracle::{ALL_KEYS, Event, Record, key_name};
 use rand::rngs::StdRng;
@@ -9,14 +9,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// A request that takes longer is of unknown outcome.
+/// A request that takes longer has an unknown outcome.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Between two writes of one writer.
+/// The pause between two writes of one writer.
 const PAUSE: Duration = Duration::from_millis(15);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Became {
-    /// At this revision, or without any change.
+    /// The write succeeded at this revision. `None` means that it changed nothing.
     Done(Option<i64>),
     NotDone,
     Unknown,
@@ -29,7 +29,7 @@ pub(super) struct Write {
     pub(super) became: Became,
 }
 
-/// Unique, and now and then long.
+/// Returns a unique value, which is occasionally long.
 fn value(rng: &mut StdRng, writer: usize, at: usize) -> String {
     let filler = if rng.random_bool(0.1) { 4000 } else { rng.random_range(0..100) };
     format!("{writer}-{at}-{}", ".".repeat(filler))
@@ -69,7 +69,7 @@ fn write(rng: &mut StdRng, writer: usize, at: usize) -> (Write, reqwest::Method,
     }
 }
 
-/// Writes through one member after the other until it is told to stop.
+/// Writes through randomly chosen members until it is told to stop.
 pub(super) async fn writer(writer: usize, urls: Vec<String>, seed: u64, stop: Arc<AtomicBool>) -> Vec<Write> {
     let mut rng = StdRng::seed_from_u64(seed);
     let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
@@ -103,8 +103,8 @@ pub(super) async fn writer(writer: usize, urls: Vec<String>, seed: u64, stop: Ar
     all
 }
 
-/// Every acknowledged write is in the record as it was asked for, none that was refused is, and nothing is there
-/// that nobody wrote.
+/// Checks that the record holds every acknowledged write as requested, no refused write, and no value that was never
+/// written.
 pub(super) fn judge(record: &Record, after: i64, writes: &[Write]) {
     let mut seen: BTreeMap<&str, (i64, usize)> = BTreeMap::new();
     for revision in after + 1..=record.last() {

@@ -1,4 +1,4 @@
-//! Every wrapper, ended in every way: no process of an interrupted command outlives the claim or the wrapper.
+//! Ends every wrapper in every way. No process of an interrupted command may outlive the claim or the wrapper.
 
 use super::{Bench, SOON, has_lines, lines, signal};
 use crate::support::eventually;
@@ -8,16 +8,16 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// A step that notes its process id, and that only SIGKILL or the end of the test stops.
+/// A step that records its process id, and that only SIGKILL or the end of the test stops.
 const STEP: &str = "trap '' TERM INT HUP QUIT USR1 USR2; echo $$ >>steps; while [ -e steps ]; do sleep 0.5; done";
-/// Three steps: a pipeline, and one whose parent is gone and that has left the session.
+/// A job with three steps: two in a pipeline, and an orphan in its own session.
 const JOB: &str = r#"ulimit -c 0; echo $$ >job; (setsid sh -c "$STEP" &); sh -c "$STEP" | sh -c "$STEP" & wait"#;
 const STEPS: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 enum Ending {
     Wrapper(Signal),
-    /// As from a terminal or a service manager.
+    /// The whole process group gets the signal, as from a terminal or a service manager.
     Group(Signal),
     /// The job catches the signal and exits with 0.
     Caught(Signal),
@@ -98,7 +98,7 @@ async fn an_interrupted_command_ends_with_all_its_processes() {
         ("sem NAME --limit 1", Some("_tenure/semaphores/NAME/")),
         ("elect NAME --value v", Some("_tenure/elections/NAME/")),
         ("lease hold --put NAME/k=v", Some("NAME/")),
-        // An instance leaves the register first, so that it gets no more traffic.
+        // An instance is deregistered first, so that it gets no more traffic.
         ("register web/NAME 127.0.0.1:80", None),
         ("watch k --initial --mode restart", None),
         ("watch k --initial --mode each", None),
