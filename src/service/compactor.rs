@@ -1,5 +1,5 @@
 //! Automatic compaction. The leader proposes it as configured: by available space, by age or by number of revisions.
-//! Above the quota's pressure mark, at most one minute or 1,000 revisions are kept.
+//! Above the quota's pressure mark, a configured age is capped at one minute, and a number of revisions at 1,000.
 
 use super::{CompactTarget, Context, Service, millis};
 use crate::machine::View;

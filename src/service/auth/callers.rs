@@ -205,7 +205,7 @@ impl Login<'_> {
     }
 
     /// Whether authentication is on, rechecked after a read barrier if it seems off. A request with credentials
-    /// suggests that this member has not applied the change yet.
+    /// suggests that it is on, and this member may not have applied that yet.
     async fn confirm_auth_enabled(self) -> bool {
         if !self.service.auth().is_enabled() && self.core.parts().consensus.state().leader.is_some() {
             self.core.barrier(&Context::system(AUTHENTICATE)).await.ok();
