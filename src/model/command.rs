@@ -94,8 +94,8 @@ pub enum Command {
         fences: Vec<Fence>,
         command: Box<Command>,
     },
-    /// Replaces the whole state with the staged backup that has this digest. It is the only command in its log entry.
-    /// The backup file is not part of the log.
+    /// Replaces the whole state with the staged backup that has this digest. It is the first command in its log entry,
+    /// and only a request to keep leases may follow it. The backup file is not part of the log.
     Restore {
         digest: [u8; 32],
     },

@@ -5,7 +5,7 @@
 //!
 //! At the start of a term it may jump forward to the median of a quorum's wall clocks. So time spent without a leader
 //! counts, and one member's wrong clock does not. The exception is a quorum of two: the clock that is behind wins, and
-//! the next term may jump. That is why requests do not age by jumps (`machine::idempotency`). A term issues no
+//! the next term may jump. That is why requests do not age by jumps (`machine::state::idempotency`). A term issues no
 //! timestamp until a quorum's clocks are known. Otherwise history and tokens stamped too early would age by the whole
 //! of the next term's jump.
 //!

@@ -2,7 +2,7 @@
 //!
 //! The header stores the exact end of the previous segment and the checksum of its last record, so that a truncated,
 //! swapped or missing segment is detected. The header's own checksum seeds the checksums of the segment's records. The
-//! header's size, and the places of its magic, version and checksum, are the same in all format versions.
+//! header's size, its magic, and the places of its version and checksum are the same in all format versions.
 
 use bytes::{Buf, BufMut};
 use crc32c::crc32c;
