@@ -66,9 +66,10 @@ caught_by_unit TermBeginsUnasked a_term_does_not_begin_before_a_quorum_has_told_
 caught_by_unit ClaimNotConfirmed a_waiter_on_a_member_left_behind_is_not_told_that_it_holds
 caught_by_unit AppliesToNeighbour each_namespace_is_what_it_would_be_alone
 export TENURE_SIM_SEEDS=1..120
-# A claim is confirmed by such a read, too.
-simulated LocalReads 'freshness|locks'
-simulated LeaseReadsOnWallClock 'freshness|locks'
+# A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.
+stale='freshness|locks|namespaces: the counter'
+simulated LocalReads "$stale"
+simulated LeaseReadsOnWallClock "$stale"
 simulated AppliedAheadOfData freshness
 simulated AppliesToNeighbour namespaces
 simulated AckBeforeQuorum
@@ -84,7 +85,7 @@ simulated SnapshotForgetsRequests
 simulated SnapshotForgetsLeases
 # One in some forty of such runs finds it.
 export TENURE_SIM_SEEDS=1..400 TENURE_SIM_FAULTS=Late
-simulated LateAnswersConfirm 'freshness|locks'
+simulated LateAnswersConfirm "$stale"
 # One in some twenty.
 export TENURE_SIM_FAULTS=WallStep
 simulated StepsAgeRequests 'exactly once|writes'
