@@ -392,7 +392,7 @@ fn fail(state: &State, mut problem: Problem, request_id: &str, mutates: bool, pr
         problem.for_want_of(&state.service.health().missing_voters());
     }
     if problem.code() == Code::Internal {
-        tracing::error!(request_id, "a request failed inside");
+        tracing::error!(request_id, "a request failed with an internal error");
     }
     let mut response = problem.into_response(around);
     stamp(response.headers_mut(), &header);

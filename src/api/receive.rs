@@ -122,7 +122,7 @@ impl Reader {
             match frame {
                 None => return Ok(None),
                 Some(Err(error)) => {
-                    tracing::debug!(%error, "a request's body broke off");
+                    tracing::debug!(%error, "could not read the request body");
                     return Err(Problem::body("the body broke off"));
                 }
                 Some(Ok(frame)) => {

@@ -74,7 +74,7 @@ pub(super) fn status(failure: &Failure) -> Status {
         Failure::Unavailable { why, outcome } => known(unavailable(*why, *outcome)),
         // Internal details belong in the log, not in the response.
         Failure::Fault(problem) => {
-            tracing::error!(%problem, "a request failed inside");
+            tracing::error!(%problem, "a request failed with an internal error");
             Status::internal("etcdserver: this member has failed")
         }
     }

@@ -182,7 +182,7 @@ impl Drop for Guard {
         self.tasks.spawn("revoke of a held lease", async move {
             match service.lease().revoke(&context, id, None).await {
                 Ok(_) | Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {}
-                Err(failure) => tracing::debug!(%failure, "a held lease was not revoked, it will run out"),
+                Err(failure) => tracing::debug!(%failure, "could not revoke a held lease; it will expire"),
             }
         });
     }

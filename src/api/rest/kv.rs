@@ -315,6 +315,6 @@ impl Write {
 /// Reports that the state machine returned the wrong kind of reply. That is a bug on our side, and the write has
 /// already happened.
 pub(super) fn foreign(what: &str) -> Problem {
-    tracing::error!(what, "the machine answered another question");
+    tracing::error!(what, "the state machine returned an unexpected reply");
     Failure::from(Fault::Invariant(format!("{what} was answered"))).into()
 }

@@ -85,7 +85,7 @@ impl Open {
             WatchStep::Reset(revision) => lines.mark("reset", revision),
             WatchStep::Failed(failure) => {
                 if let Failure::Fault(fault) = &failure {
-                    tracing::error!(request_id = self.request_id, fault, "a watch failed inside");
+                    tracing::error!(request_id = self.request_id, fault, "internal error in a watch");
                 }
                 let revision = match &failure {
                     Failure::Rejected(Rejection::Compacted { current, .. }) => *current,
