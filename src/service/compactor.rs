@@ -97,7 +97,7 @@ async fn compact(service: &Service, setting: AutoCompact) {
                     tracing::debug!(revision = answer.body, pressed, "compacted automatically");
                 }
                 Ok(_) => {}
-                Err(failure) => tracing::debug!(%failure, "automatic compaction failed, the next tick tries again"),
+                Err(failure) => tracing::debug!(%failure, "automatic compaction failed, will retry"),
             }
         }
     }

@@ -54,10 +54,10 @@ impl Disk<'_> {
         self.core.parts().consensus.roster().set_db_bytes(used_bytes);
         if low && !was {
             tracing::warn!(
-                "the disk is nearly full: writes that grow the store are refused unless a majority of the voters has room"
+                "the disk is nearly full: writes that grow the store are rejected unless most voters have space"
             );
         } else if was && !low {
-            tracing::info!("the disk has room again");
+            tracing::info!("the disk has enough free space again");
         }
     }
 

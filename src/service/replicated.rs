@@ -48,7 +48,7 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
 
 fn report(result: Result<(), Failure>) {
     if let Err(failure) = result {
-        tracing::debug!(%failure, "a replicated setting could not be changed, the next look tries again");
+        tracing::debug!(%failure, "failed to update a replicated setting, will retry");
     }
 }
 
@@ -100,7 +100,7 @@ impl ClusterSettings<'_> {
             .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
         let Some((level, member)) = levels.min() else { return Ok(()) };
         if level <= self.core.cluster_view().feature_level() {
-            tracing::debug!(member, "the feature level waits for this member's new release");
+            tracing::debug!(member, "cannot raise the feature level until this member is upgraded");
             return Ok(());
         }
         self.service
@@ -108,7 +108,7 @@ impl ClusterSettings<'_> {
             .core
             .propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None)
             .await?;
-        tracing::info!(level, "all members can follow: the feature level rises, and former releases cannot come back");
+        tracing::info!(level, "all members are upgraded: the feature level rises, so older releases cannot rejoin");
         Ok(())
     }
 }

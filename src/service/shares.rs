@@ -34,7 +34,7 @@ pub(super) struct Shares(RwLock<Table>);
 #[derive(Debug, Default)]
 struct Table {
     shares: BTreeMap<NamespaceId, Arc<Share>>,
-    /// Shares of deleted namespaces are dropped each time the table doubles, so adding one takes constant time on average.
+    /// Shares of deleted namespaces are dropped whenever the table doubles, so adding one takes amortized O(1) time.
     sweep_at: usize,
 }
 

@@ -205,7 +205,7 @@ impl LogControl {
         tasks.spawn_until_stop("log level", async move {
             tokio::time::sleep(duration).await;
             if let Err(error) = control.change(before, Some(mine)) {
-                tracing::warn!(%error, "the log level could not be set back");
+                tracing::warn!(%error, "failed to restore the previous log level");
             }
         });
         Ok(())

@@ -1,7 +1,7 @@
-//! Live request statistics for `top`, collected at the same point as the audit log. A "look" is one observation period.
+//! Live request statistics for `top`, collected at the same point as the audit log. An observation covers one period.
 //!
-//! Invariants: while no look is active, a request costs one relaxed load of a flag; a look uses a fixed amount of
-//! memory whatever the requests are, and frees it when it ends.
+//! Invariants: while no observation is active, a request costs one relaxed load of a flag; an observation uses a fixed
+//! amount of memory whatever the requests are, and frees it when it ends.
 
 use super::heaviest::{Heavies, Heaviest};
 use super::latency::Latencies;
@@ -25,14 +25,14 @@ const LEVELS_MAX: usize = 8;
 /// The maximum number of keys counted for one request.
 pub(super) const TOUCHED_MAX: usize = 64;
 
-/// The active looks.
+/// The active observations.
 #[derive(Debug, Default)]
 pub(super) struct Looks {
     is_any: AtomicBool,
     rounds: RwLock<Vec<Arc<Round>>>,
 }
 
-/// The counts of one look. `None` once it has ended, even if requests that began during it are still running.
+/// The counts of one observation. `None` once it has ended, even if requests that began during it are still running.
 #[derive(Debug)]
 pub(super) struct Round(Mutex<Option<Counts>>);
 
@@ -70,7 +70,7 @@ pub(super) struct Request<'a> {
     pub(super) reads: &'a [On],
 }
 
-/// The result of a look.
+/// The result of an observation.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub requests: u64,
@@ -93,7 +93,7 @@ pub struct SeenKind {
     pub latencies: Vec<(u64, u64)>,
 }
 
-/// An active look. It ends when dropped.
+/// An active observation. It ends when dropped.
 #[derive(Debug)]
 pub struct Look {
     looks: Arc<Looks>,
@@ -106,7 +106,7 @@ impl Looks {
         if self.is_any.load(Ordering::Relaxed) { self.rounds.read().clone() } else { Vec::new() }
     }
 
-    /// Starts a look. Returns `None` if the maximum number is already active.
+    /// Starts an observation. Returns `None` if the maximum number is already active.
     pub(super) fn begin(self: &Arc<Self>) -> Option<Look> {
         let mut rounds = self.rounds.write();
         if rounds.len() >= TOP_REQUESTS_MAX {

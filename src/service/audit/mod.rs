@@ -90,7 +90,7 @@ impl Line {
     }
 }
 
-/// A member's audit log and its active looks. With neither, it costs next to nothing. Cheap to clone.
+/// A member's audit log and its active observations. With neither, it costs next to nothing. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
     log: Option<Arc<Log>>,
@@ -124,7 +124,7 @@ impl Audit {
         Self { log, looks: Arc::default() }
     }
 
-    /// Starts the audit trail of a request. Returns `None` if there is no log and no active look.
+    /// Starts the audit trail of a request. Returns `None` if there is no log and no active observation.
     #[must_use]
     pub fn begin<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
         let rounds = self.looks.rounds();
@@ -132,7 +132,7 @@ impl Audit {
         is_told.then(|| Arc::new(Trail::new(self.log.clone(), rounds, &request())))
     }
 
-    /// Starts collecting live request statistics. Returns `None` if too many looks are active.
+    /// Starts collecting live request statistics. Returns `None` if too many observations are active.
     #[must_use]
     pub fn look(&self) -> Option<Look> {
         self.looks.begin()

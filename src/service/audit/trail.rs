@@ -67,9 +67,9 @@ pub struct Request<'a> {
 pub struct Trail {
     /// `None` if the trail only feeds live statistics.
     log: Option<Arc<Log>>,
-    /// The looks that were active when the request arrived.
+    /// The observations that were active when the request arrived.
     rounds: Vec<Arc<Round>>,
-    /// The arrival time, or zero if no look was active.
+    /// The arrival time, or zero if no observation was active.
     came: Duration,
     api: &'static str,
     operation: &'static str,
@@ -93,7 +93,7 @@ struct Notes {
     /// The namespace, unless it is the default one.
     namespace: Option<Arc<str>>,
     on: Vec<On>,
-    /// Keys that were read. Used only if a look is active and reads are not audited.
+    /// Keys that were read. Used only if an observation is active and reads are not audited.
     looked_at: Vec<On>,
     bytes: usize,
     more: u64,
@@ -197,7 +197,7 @@ impl Trail {
     }
 
     pub(in super::super) fn read(&self, range: &KeyRange) {
-        // Record the keys only if the log or a look needs them.
+        // Record the keys only if the log or an observation needs them.
         if self.log.as_ref().is_some_and(|log| log.options.reads != AuditedReads::None) {
             self.notes.lock().add(On::keys(range));
         } else if !self.rounds.is_empty() {
@@ -269,7 +269,7 @@ impl Trail {
         }
     }
 
-    /// Adds the request to the active looks.
+    /// Adds the request to the active observations.
     fn show(&self, notes: &Notes, ending: Ending, status: &str) {
         if self.rounds.is_empty() {
             return;
@@ -373,7 +373,7 @@ impl Trail {
     }
 }
 
-/// Reads the clock only if a look is active, since nothing else needs the time.
+/// Reads the clock only if an observation is active, since nothing else needs the time.
 fn now(rounds: &[Arc<Round>]) -> Duration {
     if rounds.is_empty() { Duration::ZERO } else { host_time() }
 }

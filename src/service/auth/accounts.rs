@@ -280,7 +280,7 @@ impl Accounts<'_> {
     async fn hash_password(self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
         context.note_user(user);
         self.core.view().allows(&context.caller, &Need::Administer)?;
-        // No password matches an empty hash. Unlike a user without a hash, this one can get a password through etcd's API.
+        // No password matches an empty hash. Unlike a user without a hash, this one can get a password via etcd's API.
         if password.text().is_empty() && user != ROOT {
             return Ok(PasswordHash::new(String::new()));
         }

@@ -114,7 +114,7 @@ async fn record_logins(service: &Service) {
 async fn propose(service: &Service, command: AuthCommand) -> bool {
     let proposed = service.core.propose(&Context::system(PROPOSE), Command::Auth(command), None).await;
     if let Err(failure) = &proposed {
-        tracing::debug!(%failure, "tokens were not renewed or removed, the next look tries again");
+        tracing::debug!(%failure, "failed to renew or expire tokens or to record a login, will retry");
     }
     proposed.is_ok()
 }

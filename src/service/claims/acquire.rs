@@ -230,7 +230,7 @@ impl Claims<'_> {
         let (service, context) = (self.service.clone(), context.clone());
         self.core.parts().tasks.spawn("end a lease that nobody knows of", async move {
             if let Err(failure) = service.lease().revoke(&context, lease, None).await {
-                tracing::debug!(%failure, "a lease that may have been granted was not ended; its TTL will");
+                tracing::debug!(%failure, "failed to revoke a possibly granted lease, leaving it to expire");
             }
         });
     }

@@ -281,7 +281,7 @@ impl Claims<'_> {
             match self.service.kv().txn(&context, txns::remove(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
-                Err(failure) => tracing::debug!(%failure, "a claim could not be withdrawn yet"),
+                Err(failure) => tracing::debug!(%failure, "failed to withdraw a claim"),
             }
             tokio::time::sleep(pause).await;
             pause *= 3;

@@ -69,7 +69,7 @@ impl Driver {
         loop {
             self.lessor.begin_gathering();
             let cores = self.gathered();
-            tracing::debug!(term, leases = count(&cores), "counting the time of leases");
+            tracing::debug!(term, leases = count(&cores), "loaded lease deadlines");
             if self.lessor.finish_gathering(term, cores) {
                 break;
             }
@@ -89,7 +89,7 @@ impl Driver {
             match ended {
                 Ok(()) => pause = PAUSE_MIN,
                 Err(failure) => {
-                    tracing::debug!(%failure, "leases were not ended or checkpointed, this will be tried again");
+                    tracing::debug!(%failure, "failed to expire or checkpoint leases, will retry");
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(PAUSE_MAX);
                 }
@@ -182,7 +182,7 @@ impl Driver {
                 }
                 Err(failure) => {
                     in_log = true;
-                    tracing::debug!(%failure, "it is not known whether leases were ended, this will be tried again");
+                    tracing::debug!(%failure, "the outcome of a lease expiry is unknown, will retry");
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(PAUSE_MAX);
                 }
