@@ -131,7 +131,7 @@ pub(super) fn verify(file: &Path, dir: &Path) -> Result<Verified, Fault> {
 
 fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, Fault> {
     // Every fault is also returned to the caller.
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a backup is read"));
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "the block store failed while reading a backup"));
     BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new)
 }
 

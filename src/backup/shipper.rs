@@ -72,6 +72,7 @@ pub struct Shipper {
     pub clock: Arc<dyn Clock>,
     pub metrics: Metrics,
     pub tasks: TaskSet,
+    /// Receives the current backup alarm.
     pub told: Told,
 }
 
@@ -271,7 +272,7 @@ impl Shipper {
         let Some(mut entries) = self.consensus.storage().read_log(next, bytes_max).await? else {
             // The log was purged before it could be sent, or another cluster with the same id wrote to this place.
             let first = self.consensus.storage().first_log_index();
-            tracing::warn!(next, first, "the backup has a gap, and begins again with a whole image");
+            tracing::warn!(next, first, "the backup's log has a gap; requesting a new full image");
             work.want_image();
             return Ok(Shipped { last: first.saturating_sub(1), has_more: true });
         };

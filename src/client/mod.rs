@@ -4,7 +4,8 @@
 //! Invariants: a request is built once, as data, and is then either sent or printed as a `curl` line. It is retried on
 //! another endpoint only if the first certainly did not apply it: nothing was sent, it was a read, or the response was
 //! retryable and said `applied: no`. A write whose connection broke is retried only if it is safe to repeat. Every
-//! error says whether a write may have been applied. Only this module uses reqwest. It must not know the service, the
+//! error says whether a write may have been applied. Outside this module, only the CLI's benchmark, `node::signed` and
+//! the backup's bucket connections may use reqwest (`tests/tidy.rs` checks this). It must not know the service, the
 //! state machine, terminals or exit codes.
 
 mod credentials;

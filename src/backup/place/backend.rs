@@ -81,7 +81,7 @@ impl Backend {
             (Err(error), Some(fallback)) if failure::may_be_unsupported(&error) => {
                 self.find_writer(fallback, path, bytes).await?;
                 self.uploads_by_fallback.store(true, Ordering::Relaxed);
-                tracing::info!("the backup changes its use of checksums, because {}", failure::describe(&error));
+                tracing::info!("switched the checksum setting of backup writes: {}", failure::describe(&error));
                 Ok(())
             }
             (settled, _) => settled,
@@ -94,7 +94,7 @@ impl Backend {
             Err(error) if failure::may_be_unsupported(&error) => {
                 writer.is_conditional = false;
                 writer.write(path, bytes).await?;
-                tracing::info!("the backup does without conditional writes: {}", failure::describe(&error));
+                tracing::info!("the backup store does not support conditional writes: {}", failure::describe(&error));
             }
             settled => settled?,
         }

@@ -72,10 +72,7 @@ impl Shipper {
         let Some(newest) = catalog.find_newest_proved() else { return true };
         let (reached, _) = catalog.reach(newest);
         if reached < shipped {
-            tracing::warn!(
-                after = reached,
-                "a part of the backup's log is missing, so the backup begins again with an image"
-            );
+            tracing::warn!(after = reached, "part of the backup's log is missing; adding a new full image");
             return true;
         }
         let now_ms = self.consensus.reads().watch_applied().borrow().now_ms;
@@ -136,7 +133,7 @@ impl Shipper {
         });
         let observer = |error: Option<&BackupError>| self.note(&mut work.troubles.lock().part, error);
         let bytes = tokio::join!(read, self.place.upload(&name, parts, &observer)).1?;
-        tracing::info!(at = image.index, bytes, "a whole image is in the backup");
+        tracing::info!(at = image.index, bytes, "uploaded a full image to the backup");
         Ok(Image { bytes, is_sealed: seal.is_on(), ..image })
     }
 
@@ -189,7 +186,7 @@ impl Shipper {
         let text = serde_json::to_vec(&proof).map_err(|error| BackupError::store("a proof", error))?;
         let text = if image.is_sealed { seal.close(text)? } else { text.into() };
         self.place.put(&name(&image.proof_name()), text).await?;
-        tracing::info!(at = image.index, keys, load_ms, "the image in the backup was read back");
+        tracing::info!(at = image.index, keys, load_ms, "verified the backup image by reading it back");
         Ok(())
     }
 }

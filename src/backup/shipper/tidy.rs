@@ -26,7 +26,7 @@ impl Shipper {
         for marker in catalog.uploads.iter().map(|name| self.name_object(name, false)) {
             match self.place.abort_upload(&marker).await {
                 Ok(()) => self.delete_all(work, [marker].into_iter()).await,
-                Err(error) => tracing::warn!("an unfinished upload cannot be aborted, so its parts stay: {error}"),
+                Err(error) => tracing::warn!("cannot abort an unfinished upload; its parts remain: {error}"),
             }
         }
     }
@@ -57,16 +57,14 @@ impl Shipper {
             match self.merge(work, seal, parts).await {
                 Ok(()) => merged.extend_from_slice(parts),
                 Err(error @ BackupError::Store { .. }) => {
-                    tracing::warn!("small parts of the backup's log stay unmerged for now: {error}");
+                    tracing::warn!("cannot merge the backup's small log segments; will retry: {error}");
                     break;
                 }
                 Err(error) if parts.iter().all(|part| part.first > image_index) => {
-                    tracing::warn!(
-                        "the backup's log cannot be read, so the backup begins again with an image: {error}"
-                    );
+                    tracing::warn!("cannot read the backup's log; requesting a new full image: {error}");
                     work.want_image();
                 }
-                Err(error) => tracing::debug!(%error, "older parts of the backup's log stay unmerged"),
+                Err(error) => tracing::debug!(%error, "cannot merge the backup's older log segments"),
             }
         }
         merged
@@ -93,7 +91,7 @@ impl Shipper {
             if let Some(Err(error)) = results.iter().find(|result| result.is_err())
                 && !work.has_logged_retention.swap(true, Ordering::Relaxed)
             {
-                tracing::info!("old objects of the backup cannot be deleted yet, and will be tried again: {error}");
+                tracing::info!("cannot delete old backup objects yet; will retry: {error}");
             }
             if results.iter().all(Result::is_err) {
                 return;

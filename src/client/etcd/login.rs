@@ -12,14 +12,13 @@ use tonic::{Request, Status};
 
 #[derive(Clone, Default)]
 pub enum Login {
+    /// No credentials are sent.
     #[default]
     Nobody,
     /// Credentials that are sent with every request. Only a Tenure member understands them.
     Shown(Credentials),
-    Password {
-        name: String,
-        password: String,
-    },
+    /// A name and password, which are exchanged for a token.
+    Password { name: String, password: String },
 }
 
 impl fmt::Debug for Login {

@@ -1,8 +1,12 @@
 //! A client for etcd's gRPC API, covering what is needed to copy or benchmark a store. It works with etcd and with
 //! Tenure members.
 //!
-//! Invariants: every call has a timeout. Every write can be repeated, because it states the desired result and not a
-//! change. Every error says whether a retry may help.
+//! Calls have a timeout, except `lock`, which waits until the lock is free, and `about`, which `connect` calls. For a
+//! watch or keep-alive stream that is returned to the caller, the timeout covers only the call that opens it, and not
+//! the responses on it.
+//!
+//! Invariants: every write can be repeated, because it states the desired result and not a change. Every error says
+//! whether a retry may help.
 
 /// Creates a client for one gRPC service. The macro must be defined above the modules that use it.
 macro_rules! client {
