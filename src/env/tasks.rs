@@ -83,7 +83,7 @@ impl TaskSet {
             match thread {
                 Ok(thread) => thread.join().ok(),
                 Err(error) => {
-                    tracing::warn!(%error, name, "no thread could be started");
+                    tracing::warn!(%error, name, "failed to start a background thread");
                     None
                 }
             }

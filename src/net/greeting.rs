@@ -73,12 +73,12 @@ pub(super) async fn greet(
             return None;
         }
         Err(_) => {
-            tracing::debug!("connection closed: nothing arrived on it in time");
+            tracing::debug!("connection closed: timed out waiting for its first byte");
             return None;
         }
     }
     let Ok(shaken) = timeout(limits.head_timeout, tls.accept(stream)).await else {
-        tracing::debug!("connection closed: its handshake took too long");
+        tracing::debug!("connection closed: the TLS handshake timed out");
         return None;
     };
     match shaken {

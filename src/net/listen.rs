@@ -192,7 +192,7 @@ impl Listener {
                     disconnect.run_until_cancelled(serving).await;
                 });
             } else {
-                tracing::debug!("connection refused: as many as allowed are open");
+                tracing::debug!("connection rejected: the connection limit is reached");
             }
         };
         let mut turn = 0;
@@ -259,7 +259,7 @@ async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Sha
         Ok(Ok(said)) => Some(said.map_or(proxy, |address| Client(address.to_canonical()))),
         Ok(Err(error)) => {
             if error.kind() == io::ErrorKind::InvalidData && shared.quiet.may_say(&proxy.0.to_string()) {
-                tracing::warn!(proxy = %proxy.0, "a connection of a load balancer is refused: {error}");
+                tracing::warn!(proxy = %proxy.0, "a connection from a load balancer is refused: {error}");
             }
             None
         }
@@ -395,7 +395,7 @@ async fn connection<H, F, B>(
             if let Err(error) = ended {
                 tracing::debug!(%error, "connection ended");
                 if activity.speaks_tls() && shared.quiet.may_say(&client.0.to_string()) {
-                    tracing::warn!(client = %client.0, "a client speaks TLS to a port without: give this member a --tls-cert, or the client http://");
+                    tracing::warn!(client = %client.0, "TLS client on a plaintext port: set --tls-cert or use http://");
                 }
             }
             return Poll::Ready(());
@@ -437,7 +437,7 @@ impl Watch {
         if activity.head_is_open() {
             let timer = self.head.get_or_insert_with(|| Box::pin(sleep(head_timeout)));
             if timer.as_mut().poll(cx).is_ready() {
-                tracing::debug!("connection closed: a request's head did not arrive in time");
+                tracing::debug!("connection closed: timed out reading the request headers");
                 return Poll::Ready(());
             }
         } else if self.head.is_some() {

@@ -116,7 +116,7 @@ impl Places {
                 most = self.most,
                 %address,
                 held,
-                "as many connections are open as may be: {what_happens}; does a client at this address leave them open?"
+                "connection limit reached: {what_happens}; check whether a client at this address leaks connections"
             );
         }
     }
@@ -167,7 +167,7 @@ impl Place {
             return;
         }
         let held = self.places.table.lock().addresses.get(&client).map_or(0, |address| address.open.load(Relaxed));
-        self.places.tell("those that work keep their places, and requests of new ones are refused", client, held);
+        self.places.tell("busy ones stay open, and requests on new ones are rejected", client, held);
     }
 }
 

@@ -285,7 +285,7 @@ impl Connections {
             Ok(()) => {
                 if self.trouble.lock().take().is_some() {
                     let Member { name, peer_url, .. } = &self.peer.member;
-                    tracing::info!(peer = %name, url = %peer_url, "the peer is back");
+                    tracing::info!(peer = %name, url = %peer_url, "the peer is reachable again");
                 }
                 Ok(())
             }
@@ -308,7 +308,7 @@ impl Connections {
         match &trouble {
             Trouble::Unreachable => tracing::info!(peer = %name, url = %peer_url, "the peer cannot be reached: {why}"),
             Trouble::Refused(_) => {
-                tracing::warn!(peer = %name, url = %peer_url, "the peer and this member refuse each other: {why}")
+                tracing::warn!(peer = %name, url = %peer_url, "the handshake with the peer was rejected: {why}")
             }
         }
         *last = Some(trouble);

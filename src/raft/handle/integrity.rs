@@ -113,7 +113,7 @@ impl Integrity {
             match now {
                 Standing::Outvoted => {
                     if let Err(why) = self.rebuild().await {
-                        tracing::warn!("this member's state is not rebuilt yet: {why}");
+                        tracing::warn!("failed to rebuild this member's state, retrying: {why}");
                         tokio::time::sleep(ASK_PAUSE).await;
                     }
                     continue;
@@ -210,7 +210,7 @@ impl Integrity {
         if !replaced {
             return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
         }
-        tracing::info!(at = at.index, agreed, "this member has a peer's state now");
+        tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
         self.replica.link.agreement.rebuilt();
         Ok(())
     }

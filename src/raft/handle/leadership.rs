@@ -128,10 +128,10 @@ impl Leadership {
             match link.pass_to(heir, options.election_max).await {
                 Passed::Taken => return,
                 Passed::NotTaken => {
-                    tracing::warn!(heir = name, "the lead was offered and not taken");
+                    tracing::warn!(heir = name, "leadership transfer timed out");
                     asked = Some(heir);
                 }
-                Passed::Declined => tracing::info!(heir = name, "this voter cannot be reached or would not lead"),
+                Passed::Declined => tracing::info!(heir = name, "the voter is unreachable or declined leadership"),
             }
         }
         if let Some(heir) = asked {
@@ -150,7 +150,7 @@ impl Leadership {
             match link.pass_to(to, options.election_max).await {
                 Passed::Taken => break,
                 Passed::NotTaken => {
-                    tracing::warn!(to = self.display_name(to), "the lead was offered and not taken: it is taken back");
+                    tracing::warn!(to = self.display_name(to), "leadership transfer timed out, aborting it");
                     link.take_back(to).await;
                     break;
                 }

@@ -367,7 +367,7 @@ impl Membership {
         let Ok(_one_at_a_time) = self.changing.try_lock() else { return };
         tracing::info!("finishing a membership change that an earlier leader began");
         if let Err(failure) = self.submit(ChangeMembers::ReplaceAllVoters(voters)).await {
-            tracing::warn!(%failure, "the membership change is not finished yet");
+            tracing::warn!(%failure, "failed to finish the membership change, retrying");
         }
     }
 
@@ -380,9 +380,9 @@ impl Membership {
         for state in states.iter().filter(is_due) {
             let change = Change::Promote { id: state.id, max_lag: LAG_MAX, wait_ms: 0 };
             match self.change_as_leader(change, RECONCILE_EVERY).await {
-                Ok(_) => tracing::info!(member = %state.member.name, "the new member has caught up, and votes"),
+                Ok(_) => tracing::info!(member = %state.member.name, "promoted a caught-up learner to voter"),
                 Err(failure) => {
-                    tracing::debug!(member = %state.member.name, %failure, "the new member does not vote yet")
+                    tracing::debug!(member = %state.member.name, %failure, "the learner cannot be promoted yet")
                 }
             }
         }

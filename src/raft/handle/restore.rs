@@ -216,7 +216,7 @@ impl Restores {
                         Ok(Ok(true)) => break,
                         Ok(Ok(false)) | Err(_) => {}
                         Ok(Err::<bool, Failure>(failure)) => {
-                            tracing::warn!(member = name, %failure, "a restored backup is not here yet");
+                            tracing::warn!(member = name, %failure, "failed to fetch a backup from this member");
                         }
                     }
                 }

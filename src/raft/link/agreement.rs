@@ -94,15 +94,15 @@ impl Agreement {
             return;
         }
         match after {
-            Standing::Sound => tracing::info!(agreed, "this member's state is the majority's again"),
+            Standing::Sound => tracing::info!(agreed, "this member's state matches the majority's again"),
             Standing::Undecided => tracing::error!(
                 agreed,
-                "members have different states and none has a majority: writes are refused; bring the missing voters \
+                "members have different states and none has a majority: writes are rejected; bring the missing voters \
                  back, or remove the members whose state is wrong"
             ),
             Standing::Outvoted => tracing::error!(
                 agreed,
-                "this member's state is not the majority's: it stops serving and takes a peer's state"
+                "this member's state is not the majority's: it stops serving until it is rebuilt from a peer"
             ),
             Standing::Rebuilt => {}
         }

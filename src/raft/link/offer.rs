@@ -70,7 +70,7 @@ impl Offer {
     pub(crate) async fn send<T: DeserializeOwned>(self) -> Result<T, TransportError> {
         let Self { offset, bytes, tell, mut answers } = self;
         if offset > 0 {
-            tracing::info!(offset, bytes, "a snapshot is sent on from where it broke off");
+            tracing::info!(offset, bytes, "resuming an interrupted snapshot transfer");
         }
         // If the request stream is closed, the response says why.
         tell.send(offset).ok();

@@ -84,12 +84,12 @@ pub(crate) async fn watch(stall: DiskStall, raft: Arc<impl HandOver>, metrics: M
                 metrics.wal_stalls.inc();
                 tracing::warn!(
                     outstanding_ms = millis(stalled.unwrap_or_default()),
-                    "the log's disk is stalled: reads that must be current and writes are refused until it answers"
+                    "the log's disk is stalled: writes and linearizable reads are rejected until it responds"
                 );
             }
             Step::Urge => {}
             Step::Ends(lasted) => {
-                tracing::warn!(lasted_ms = millis(lasted), "the log's disk answers again: this member serves again");
+                tracing::warn!(lasted_ms = millis(lasted), "the log's disk answers again: resuming service");
             }
             Step::Abort(lasted) => {
                 let message = format!("the disk has not answered for {} s (disk-stall-abort)", lasted.as_secs());
@@ -100,7 +100,7 @@ pub(crate) async fn watch(stall: DiskStall, raft: Arc<impl HandOver>, metrics: M
             // Raft itself may be blocked on the disk, so the watchdog must not wait for it indefinitely.
             let handed_over = tokio::time::timeout(after, raft.hand_over()).await;
             if handed_over == Ok(true) && step == Step::Begins {
-                tracing::info!("another member has been asked to lead");
+                tracing::info!("asked another member to take over leadership");
             }
         }
     }

@@ -312,7 +312,7 @@ impl<L: Log> Worker<L> {
                 }
                 Err(TransportError::Unreachable(_)) => put_back(live, flight, attempt, &refuse),
                 Err(TransportError::Failed(why)) => {
-                    tracing::debug!(proposals = live.len(), "the answer to forwarded proposals was lost: {why}");
+                    tracing::debug!(proposals = live.len(), "the response to forwarded proposals was lost: {why}");
                     let lost = Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown };
                     fail(live, &lost);
                 }

@@ -45,7 +45,7 @@ impl Builder {
             Err(fault) => {
                 // Nothing is lost, because the log is still complete. The next attempt comes when it has grown a little
                 // more. Until then openraft keeps using the previous snapshot.
-                tracing::warn!(%fault, at, "snapshot not written");
+                tracing::warn!(%fault, at, "failed to write a snapshot");
                 *self.snapshots.failure.lock() = Some(fault.to_string());
                 self.snapshots.tail.end(false);
             }

@@ -153,7 +153,7 @@ impl Snapshots {
         self.blocking(move || {
             let found = this.store.newest_verified()?;
             for damaged in &found.damaged {
-                tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, passed over");
+                tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, skipped");
             }
             match found.snapshot {
                 Some((stored, reader)) => {
@@ -334,7 +334,7 @@ impl Snapshots {
         }
         let store = self.store.clone();
         if let Err(fault) = self.blocking(move || store.set_suspect(suspect)).await {
-            tracing::warn!(%fault, "whether this member's state is in doubt could not be noted on disk");
+            tracing::warn!(%fault, "failed to record on disk whether this member's state may have diverged");
         }
     }
 }

@@ -40,7 +40,7 @@ impl Snapshots {
                 found.snapshot.map(|older| older.meta.last.index)
             }
             Err(fault) => {
-                tracing::warn!(%fault, "snapshots cannot be read, the log is not purged");
+                tracing::warn!(%fault, "failed to read the snapshots, so the log is not purged");
                 None
             }
         }

@@ -328,11 +328,11 @@ impl Applier {
         let mut applied = current.apply_restore(only, machine, at, batch)?;
         self.mark(at, &current);
         if let Some(namespace) = only {
-            tracing::info!(namespace, "a backup has taken the place of a namespace");
+            tracing::info!(namespace, "restored a namespace from a backup");
         } else {
             self.store.store(store);
             self.tail.forget();
-            tracing::info!(revision = self.reader().view().revision(), "a backup has taken the place of the state");
+            tracing::info!(revision = self.reader().view().revision(), "restored the state from a backup");
         }
         self.publish(current, &mut applied);
         Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)))
