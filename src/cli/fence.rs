@@ -13,7 +13,7 @@ pub(super) struct Fence {
 }
 
 impl Fence {
-    /// An empty one is none: so a variable is unset in places that cannot do without it.
+    /// Returns the claims as typed. An empty value counts as unset, for places where the variable cannot be removed.
     pub(super) fn text(&self) -> Option<&str> {
         self.fence.as_deref().filter(|fence| !fence.trim().is_empty())
     }

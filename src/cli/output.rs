@@ -34,7 +34,7 @@ impl Mode {
     /// The modes of a command whose result is also a bare value.
     pub(super) const WITH_VALUE: &[Self] = &[Self::Human, Self::Json, Self::Ndjson, Self::Value];
 
-    /// Refuses a mode that the command has no meaning for.
+    /// Rejects a mode that the command does not support.
     pub(super) fn among(self, modes: &[Mode]) -> Result<Self, CliError> {
         if modes.contains(&self) {
             return Ok(self);
@@ -59,7 +59,7 @@ pub(super) fn colour_for_stderr(colour: Colour) -> bool {
     decided(colour, || AutoStream::choice(&std::io::stderr()))
 }
 
-/// `Auto` follows the terminal, NO_COLOR, CLICOLOR and TERM.
+/// Decides whether to use colour. `Auto` follows the terminal, NO_COLOR, CLICOLOR and TERM.
 fn decided(colour: Colour, auto: impl Fn() -> ColorChoice) -> bool {
     match colour {
         Colour::Always => true,
@@ -87,7 +87,7 @@ impl Out {
         self.terminal
     }
 
-    /// Bytes exactly as they are.
+    /// Writes bytes unchanged.
     pub(super) fn bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.stdout.write_all(bytes).map_err(|error| CliError::output(&error))
     }
@@ -97,12 +97,12 @@ impl Out {
         self.bytes(b"\x1b[H\x1b[2J")
     }
 
-    /// Bytes that somebody has stored: a pipe gets them as they are, a terminal nothing that it would obey.
+    /// Writes a stored value. A pipe gets the exact bytes. For a terminal, control characters are escaped.
     pub(super) fn value(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         if self.terminal { self.bytes(laid_out_bytes(bytes).as_bytes()) } else { self.bytes(bytes) }
     }
 
-    /// One line for people. Control characters are escaped, so it may hold anybody's text.
+    /// Prints one line of text. Control characters are escaped, so the text may be untrusted.
     pub(super) fn line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.raw_line(shown(text.as_ref().as_bytes()))
     }
@@ -118,19 +118,19 @@ impl Out {
         self.bytes(b"\n")
     }
 
-    /// A line with colours. Users' text in it must have gone through `shown` or `paint`.
+    /// Prints a line that may have colour codes. Untrusted text in it must have gone through `shown` or `paint`.
     pub(super) fn raw_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.bytes(text.as_ref().as_bytes())?;
         self.bytes(b"\n")
     }
 
-    /// A document on one line; laid out for reading on a terminal.
+    /// Prints a JSON document: indented on a terminal, otherwise on one line.
     pub(super) fn json(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
         if self.terminal { self.raw_line(escaped(&indented(&text))) } else { self.raw_line(text) }
     }
 
-    /// As `json`, always on one line.
+    /// Prints a JSON document on one line, even on a terminal.
     pub(super) fn json_line(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
         self.json_line_as_sent(text.as_bytes())
@@ -141,7 +141,7 @@ impl Out {
         if self.terminal { self.raw_line(escaped(&text)) } else { self.raw_line(text) }
     }
 
-    /// A document that a member sent, unknown members and their order included.
+    /// Prints JSON as the member sent it, keeping unknown fields and the field order.
     pub(super) fn json_as_sent(&mut self, document: &[u8]) -> Result<(), CliError> {
         match std::str::from_utf8(document) {
             Ok(text) if self.terminal => self.raw_line(escaped(&indented(text))),
@@ -155,8 +155,8 @@ impl Out {
         if self.colour { text.style(style).to_string() } else { text }
     }
 
-    /// Columns without borders, in full when piped. On a terminal that is too narrow the last column
-    /// is cut; where that does not help, each row is written as a list.
+    /// Prints a table without borders. A pipe gets it in full. If a terminal is too narrow, the last column is
+    /// truncated. If that is not enough, each row is printed as a list.
     pub(super) fn table(&mut self, header: &[&str], mut rows: Vec<Vec<String>>) -> Result<(), CliError> {
         rows.iter_mut().flatten().for_each(|cell| *cell = shown(cell.as_bytes()));
         let width = if self.terminal { terminal_width() } else { None };
@@ -195,16 +195,16 @@ impl Drop for Out {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Layout {
-    /// The last column is cut to `last_width`, if there is one.
+    /// One line per row. The last column is truncated to `last_width`, if that is set.
     Columns { last_width: Option<u16> },
     /// For each row, one `NAME  value` line per column.
     List,
 }
 
 const GAP: usize = 2;
-/// Less than this of the last column tells nothing.
+/// The minimum width at which a truncated last column is still useful.
 const LAST_WIDTH_MIN: usize = 16;
-/// What reports less has no idea.
+/// A terminal that reports a smaller width is assumed not to know its size.
 const TERMINAL_WIDTH_MIN: u16 = 20;
 
 fn terminal_width() -> Option<u16> {
@@ -256,7 +256,7 @@ fn columns(header: &[&str], rows: Vec<Vec<String>>, last_width: Option<u16>, col
     table.trim_fmt()
 }
 
-/// Lays a document out for reading, token by token: members keep their order and numbers their digits.
+/// Indents JSON token by token, so that fields keep their order and numbers keep their digits.
 fn indented(document: &str) -> String {
     let mut text = String::with_capacity(document.len() * 2);
     let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
@@ -305,7 +305,7 @@ fn new_line(text: &mut String, depth: usize) {
     text.extend(std::iter::repeat_n("  ", depth));
 }
 
-/// JSON in which what a terminal would obey is escaped, too: the standard leaves everything from 0x7f on as it is.
+/// Escapes DEL and the C1 control characters in JSON. The standard allows them, but a terminal would act on them.
 pub(super) fn escaped(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for c in json.chars() {
@@ -317,7 +317,7 @@ pub(super) fn escaped(json: &str) -> String {
     text
 }
 
-/// As `shown`, but for the ends of lines and tabs.
+/// Like `shown`, but keeps newlines and tabs.
 pub(super) fn laid_out(text: &str) -> String {
     laid_out_bytes(text.as_bytes())
 }
@@ -333,7 +333,7 @@ fn laid_out_bytes(bytes: &[u8]) -> String {
     pieces.join("\n")
 }
 
-/// Bytes for people: text stays, what would act on a terminal or is no text is escaped.
+/// Converts bytes to text that is safe to display. Control characters and invalid UTF-8 are escaped.
 pub(super) fn shown(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -36,7 +36,7 @@ pub(in crate::cli) struct CertInit {
     pub(in crate::cli) lasts: Duration,
 }
 
-/// Ten years.
+/// The default validity of a CA: ten years.
 pub(in crate::cli) const AUTHORITY_LASTS: Duration = Duration::from_secs(10 * 31_557_600);
 
 #[derive(Debug, Args)]

@@ -87,7 +87,7 @@ pub(in crate::cli) struct Global {
 }
 
 impl Global {
-    /// Where credentials exclude each other, those on the command line win over those in the environment.
+    /// Resolves conflicting credentials: those on the command line override those in the environment.
     pub(super) fn settle(&mut self, matches: &ArgMatches) {
         let typed = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
         let (user, token, file) = (typed("user"), typed("token"), typed("password_file"));

@@ -48,7 +48,7 @@ pub(super) struct Cli {
     pub(super) command: Command,
 }
 
-/// Commands that speak to nobody: the client's options would only clutter their help.
+/// Commands that never contact a member. The client options would only clutter their help.
 const OFFLINE: [&str; 6] = ["serve", "cert", "completion", "man", "version", "openapi"];
 
 impl Cli {
@@ -60,7 +60,7 @@ impl Cli {
         }
     }
 
-    /// The definition with the options of the client hidden where they mean nothing.
+    /// Builds the clap command, with the client options hidden in commands that do not use them.
     pub(super) fn definition() -> clap::Command {
         let mut definition = Self::command();
         // Clap propagates global options to subcommands only when the definition is built.
@@ -75,7 +75,7 @@ impl Cli {
     }
 }
 
-/// An empty variable is an unset one, as Compose files pass on what is not there.
+/// Treats empty environment variables as unset, because Compose files pass missing variables on as empty ones.
 fn without_empty(command: clap::Command) -> clap::Command {
     let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
     // No variable has an empty name, so this detaches the argument from the environment.

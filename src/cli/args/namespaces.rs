@@ -63,7 +63,7 @@ pub(in crate::cli) struct NamespaceDelete {
     pub(in crate::cli) confirm: Option<String>,
 }
 
-/// `None` takes the limit away.
+/// A limit given on the command line. `None` removes the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) struct Limit<T>(pub(in crate::cli) Option<T>);
 

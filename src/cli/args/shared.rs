@@ -21,7 +21,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Bytes exactly as typed.
+/// An argument's bytes, exactly as typed. They need not be UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::cli) struct Verbatim(pub(in crate::cli) Vec<u8>);
 

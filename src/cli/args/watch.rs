@@ -73,7 +73,7 @@ impl ChangeType {
     }
 }
 
-/// How a command follows changes.
+/// How `watch` runs its command when changes arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) enum RunMode {
     Each,

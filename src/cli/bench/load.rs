@@ -174,7 +174,7 @@ impl Plan {
             return Ok((0..clients).zip(dialled.iter().cycle()).map(|(_, etcd)| link(etcd)).collect());
         }
         let lanes = || (0..clients).zip(self.endpoints.iter().cycle()).map(|(_, endpoint)| endpoint);
-        // If a connection fails here, its lane retries it and counts the error.
+        // If a connection fails here, its client retries it and counts the error.
         let wires = join_all(lanes().map(Wire::open)).await;
         let link = |(endpoint, wire): (&Endpoint, std::io::Result<Wire>)| {
             let authorization = wire::authorization(&self.credentials);
