@@ -2,12 +2,12 @@
 //! what the deterministic modules may not contain, and the conventions for every file.
 //!
 //! It uses only the standard library and looks only at text. A rule that needs a compiler belongs in clippy. Each rule
-//! is a function from sources to complaints, and has a self-test that breaks it on purpose.
+//! is a function that returns the violations in the sources, and has a self-test that breaks it on purpose.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Who may import whom, below `crate::`. A module that is not named here may import nothing.
+/// The top-level modules that each top-level module may import. A module that is not listed may import none.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("env", &[]),
@@ -44,16 +44,16 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("main", &["cli"]),
 ];
 
-/// The parts of large modules, lowest first: each imports only from those before it.
+/// The submodules of large modules, lowest layer first. Each may import only the ones listed before it.
 const PARTS: &[(&str, &[&str])] = &[
     ("machine", &["stop", "state", "read", "writer", "apply", "image", "trial", "trim", "renew", "namespaces"]),
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle"]),
 ];
 
-/// The roots of the packages, their build script, and the old names of public items.
+/// Files that are exempt from the import rules: the crate roots, the build script, and the deprecated aliases.
 const NO_MODULES: &[&str] = &["lib", "program", "build", "compat"];
 
-/// Where each foreign library may be named. A path that ends in `/` is a folder.
+/// The path prefixes under which each third-party library may be used.
 const HOMES: &[(&str, &[&str])] = &[
     ("openraft", &["src/raft/"]),
     ("sled", &["src/storage/sled.rs", "src/storage/sled/"]),
@@ -102,11 +102,11 @@ const HOMES: &[(&str, &[&str])] = &[
     ("mimalloc", &["src/main.rs"]),
 ];
 
-/// Calls that belong to `env`: the real clock, and starting tasks.
+/// Calls that only `env` may make: reading the real clock and spawning tasks.
 const ENV_ONLY: &[&str] =
     &["tokio::spawn", "task::spawn", "spawn_blocking", "spawn_local", "Instant::now", "SystemTime::now"];
 
-/// Words that make apply depend on something other than the log, or that block on a runtime.
+/// Identifiers that would make applying an entry depend on more than the log, or that need an async runtime.
 const NOT_DETERMINISTIC: &[&str] = &[
     "async",
     "await",
@@ -142,7 +142,7 @@ const TOP_LEVEL: &[&str] = &[
 
 const BANNED_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "misc", "stuff"];
 
-/// Split so that this file does not contain them.
+/// These strings and the paths below are split, so that this file does not trigger its own rules.
 const UNFINISHED: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("HA", "CK")];
 const MACHINE_PATHS: &[&str] = &[
     concat!("/wo", "rk/"),
@@ -152,8 +152,8 @@ const MACHINE_PATHS: &[&str] = &[
     concat!("C:", "\\Users"),
 ];
 
-/// A text file of the project. For Rust, `code` is the text with comments and the insides of
-/// literals blanked, and `product` is `code` without tests.
+/// A text file of the project. For Rust files, `code` is the text with comments and the contents of literals
+/// replaced by spaces, and `product` is `code` with the tests blanked too.
 #[derive(Debug)]
 struct Source {
     path: String,
@@ -175,14 +175,14 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// `machine` for `src/machine/kv.rs` and `src/machine.rs`.
+    /// Returns the top-level module: `machine` for both `src/machine/kv.rs` and `src/machine.rs`.
     fn module(&self) -> Option<&str> {
         let rest = self.path.strip_prefix("src/")?;
         let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
         (!NO_MODULES.contains(&module)).then_some(module)
     }
 
-    /// How many `super` lead from this file's module to the crate root.
+    /// Returns how many `super::` segments it takes to reach the crate root from this file's module.
     fn depth(&self) -> usize {
         let parts = self.path.trim_start_matches("src/").trim_end_matches(".rs").split('/');
         parts.filter(|part| *part != "mod").count()
@@ -193,7 +193,7 @@ fn word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-/// Positions of `needle` in `code` as whole words.
+/// Returns the offsets at which `needle` occurs in `code` as a whole word.
 fn words(code: &str, needle: &str) -> Vec<usize> {
     let bytes = code.as_bytes();
     let whole = |at: usize| {
@@ -207,7 +207,7 @@ fn line_of(text: &str, at: usize) -> usize {
     text[..at].bytes().filter(|byte| *byte == b'\n').count() + 1
 }
 
-/// Replaces comments, and what is inside string and character literals, by blanks; lines stay.
+/// Replaces comments and the contents of string and character literals with spaces. Line breaks are kept.
 fn blank_comments_and_literals(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = bytes.to_vec();
@@ -263,7 +263,7 @@ fn block_comment_end(bytes: &[u8], start: usize) -> usize {
     at
 }
 
-/// `r"…"`, `br#"…"#` and the like: how much of the opening to keep, and the end.
+/// Parses a raw string such as `r"…"` or `br#"…"#`. Returns the length of its opening delimiter and its end offset.
 fn raw_string(bytes: &[u8], start: usize) -> Option<(usize, usize)> {
     let mut at = start;
     while matches!(bytes.get(at), Some(b'b' | b'c')) && at < start + 1 {
@@ -301,7 +301,7 @@ fn is_char_literal(bytes: &[u8], at: usize) -> bool {
     }
 }
 
-/// Blanks every item behind `#[cfg(test)]`.
+/// Replaces every item marked `#[cfg(test)]` with spaces.
 fn blank_test_items(code: &str) -> String {
     let mut out = code.as_bytes().to_vec();
     let mut from = 0;
@@ -318,7 +318,7 @@ fn blank_test_items(code: &str) -> String {
     String::from_utf8(out).expect("whole items are blanked")
 }
 
-/// The end of the item that starts at `at`: its closing brace, or a semicolon before any brace.
+/// Returns the end offset of the item that starts at `at`: after its closing brace, or a semicolon before any brace.
 fn item_end(bytes: &[u8], mut at: usize) -> usize {
     let mut level = 0;
     while at < bytes.len() {
@@ -334,7 +334,7 @@ fn item_end(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// The modules that a path beginning with `root` names: `root::a::b`, `root::{a::b, c}`.
+/// Finds the modules that directly follow `root` in paths: `a` in `root::a::b`, or `a` and `c` in `root::{a::b, c}`.
 fn roots_named(code: &str, root: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for at in words(code, root) {
@@ -350,7 +350,7 @@ fn roots_named(code: &str, root: &str) -> Vec<(usize, String)> {
     found
 }
 
-/// The first identifier of each member of a `{…}` group, whose inside begins at `group`.
+/// Returns the first identifier of each path in a `{…}` import group. `group` starts after the opening brace.
 fn group_heads(group: &str) -> Vec<String> {
     let (mut heads, mut level, mut head, mut in_head) = (Vec::new(), 0, String::new(), true);
     for c in group.chars() {
@@ -426,7 +426,7 @@ fn every_module_has_a_rank(sources: &[Source]) -> Vec<String> {
         .collect()
 }
 
-/// Whether `code` names the library itself, not a module of ours of the same name.
+/// Returns the offset where `code` first uses the library. Ignores our own modules with the same name.
 fn names_library(code: &str, library: &str) -> Option<usize> {
     let bytes = code.as_bytes();
     words(code, library).into_iter().find(|at| {
@@ -526,7 +526,7 @@ fn no_paths_of_one_machine(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// The lines of a Markdown page outside its code blocks, with their numbers.
+/// Returns the lines of a Markdown page that are outside code blocks, with their line numbers.
 fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut code = false;
     (1..).zip(text.lines()).filter(move |(_, line)| {
@@ -536,7 +536,7 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// Whether a heading of the page has this anchor, as GitHub makes them.
+/// Returns whether the page has a heading for which GitHub would generate this anchor.
 fn has_heading(text: &str, anchor: &str) -> bool {
     let anchor_of = |heading: &str| -> String {
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
@@ -546,7 +546,7 @@ fn has_heading(text: &str, anchor: &str) -> bool {
     headings.map(|(_, line)| line.trim_start_matches('#').trim()).any(|heading| anchor_of(heading) == anchor)
 }
 
-/// The path below the root that `link` names in the file `from`; nothing if it leads out.
+/// Resolves `link` in the file `from` to a path relative to the project root. Returns `None` if it leaves the project.
 fn linked(from: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = from.split('/').collect();
     if !link.is_empty() {
@@ -589,7 +589,7 @@ fn the_top_level_is_closed(names: &[String]) -> Vec<String> {
     names.iter().filter(|name| !allowed(name)).map(|name| format!("{name}: not at the top level")).collect()
 }
 
-/// The literal that is the first argument of each call of `function`.
+/// Finds the calls of `function` whose first argument is a string literal. Returns each call's offset and that string.
 fn first_literals<'a>(source: &'a Source, function: &str) -> Vec<(usize, &'a str)> {
     let literal = |at: usize| {
         let open = source.text[at + function.len()..].strip_prefix('(')?.trim_start().strip_prefix('"')?;
@@ -615,7 +615,7 @@ fn metric_names_follow_the_convention(sources: &[Source]) -> Vec<String> {
                 if !snake {
                     complaints.push(format!("{place} is not in snake case"));
                 }
-                // The metric names for etcd's dashboards are complete, and must stay as they are.
+                // etcd's dashboards need exact metric names, so those may include a suffix.
                 let suffixed = ["_total", "_seconds", "_bytes"].iter().any(|end| name.ends_with(end));
                 if name.starts_with("tenure") || (suffixed && !name.starts_with("etcd_")) {
                     complaints.push(format!("{place} repeats what the registry adds"));
@@ -648,7 +648,7 @@ fn metrics_carry_the_products_name(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// `(method, path, operationId)` of each operation, by the indentation of openapi.yaml.
+/// Returns `(method, path, operationId)` for each operation in openapi.yaml. Parses the YAML by indentation only.
 fn operations(document: &str) -> Vec<(String, String, String)> {
     let (mut path, mut method, mut found) = (String::new(), String::new(), Vec::new());
     let body = document.split("\npaths:\n").nth(1).and_then(|rest| rest.split("\ncomponents:\n").next());
@@ -701,7 +701,7 @@ fn root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| PathBuf::from("."), PathBuf::from)
 }
 
-/// The names that .gitignore keeps out of the repository, and git's own folder.
+/// Returns the names listed in .gitignore, plus `.git`.
 fn ignored(root: &Path) -> Vec<String> {
     let listed = fs::read_to_string(root.join(".gitignore")).unwrap_or_default();
     let names = listed.lines().map(|line| line.trim_matches('/').to_owned()).filter(|line| !line.is_empty());
@@ -721,7 +721,7 @@ fn top_level() -> Vec<String> {
     names_in(&root()).into_iter().filter(|name| !ignored.contains(name)).collect()
 }
 
-/// Every text file of the project. Lock files are not ours.
+/// Loads every text file of the project, except the generated top-level `Cargo.lock`.
 fn project() -> Vec<Source> {
     let root = root();
     let mut sources = Vec::new();
@@ -789,7 +789,7 @@ fn the_document_and_the_routes_agree() {
     expect_none("operations are described once", &operations_are_described_once(&document));
 }
 
-/// Each rule must complain about something made to break it, and not about its harmless neighbour.
+/// Each rule must report input that was written to break it, and accept similar input that is valid.
 mod self_tests {
     use super::*;
 

@@ -55,7 +55,7 @@ pub(super) async fn announce(consensus: Consensus, identity: Identity, advertise
             }
             if let Some(by) = tell(&consensus, &identity, &wanted, &asker).await {
                 let (peer, client) = (&wanted.peer_url, &wanted.client_url);
-                tracing::info!(peer, client, by, "the membership has this member's new URLs");
+                tracing::info!(peer, client, by, "updated this member's URLs in the membership");
                 return;
             }
         }
@@ -83,7 +83,7 @@ async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker
         match asker.ask(&other.peer_url, Question::Join(card.clone())).await {
             Ok(Heard { told: Told { answer: Answer::Welcome { .. }, .. }, .. }) => return Some(other.name),
             Ok(_) => {}
-            Err(why) => tracing::debug!(member = %other.name, "the new URLs were not taken: {why}"),
+            Err(why) => tracing::debug!(member = %other.name, "the new URLs were not accepted: {why}"),
         }
     }
     None

@@ -51,7 +51,7 @@ pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, t
             output = back;
             let Err(error) = outcome else { break };
             if !std::mem::replace(&mut is_stuck, true) {
-                tracing::error!(%error, "the audit log cannot be written: this is tried again each second");
+                tracing::error!(%error, "cannot write the audit log; retrying every second");
                 audit.set_stuck(true);
             }
             if stopping.run_until_cancelled(tokio::time::sleep(AGAIN)).await.is_none() {
@@ -59,7 +59,7 @@ pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, t
             }
         }
         if is_stuck && output.lines.is_empty() {
-            tracing::info!("the audit log is written again");
+            tracing::info!("the audit log is writable again");
             audit.set_stuck(false);
         }
     }

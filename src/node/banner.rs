@@ -59,9 +59,9 @@ pub(super) fn banner(config: &Checked, listener: &Listener, service: &Service, i
     let asks_who = auth || config.tls.as_ref().is_some_and(|tls| tls.files.client_auth == ClientAuth::Required);
     let missing = match (is_safe, asks_who) {
         (true, true) => return,
-        (true, false) => "without authentication: whoever reaches it may read and write everything",
-        (false, true) => "without TLS: passwords, tokens and values can be read on the way",
-        (false, false) => "without TLS and authentication: whoever reaches it may read and write everything",
+        (true, false) => "without authentication: anyone who can connect can read and write everything",
+        (false, true) => "without TLS: passwords, tokens and values can be read in transit",
+        (false, false) => "without TLS or authentication: anyone who can connect can read and write everything",
     };
     if !is_local {
         tracing::warn!(%address, "serving beyond this host {missing}");

@@ -127,7 +127,7 @@ impl PortTls {
                     if bad_for < HALF_REPLACED && !asked || why == failure {
                         continue;
                     }
-                    tracing::error!("new certificates cannot be used, the former ones stay in force: {error}");
+                    tracing::error!("cannot use the new certificates; keeping the previous ones: {error}");
                     failure = why;
                 }
                 None => continue,
@@ -144,7 +144,7 @@ impl PortTls {
         let this = Arc::clone(self);
         let renewed = tasks.blocking(move || this.own.as_ref().map(|own| own.renew(&this.files, &*this.clock))).await;
         if let Some(Some(Err(error))) = renewed {
-            tracing::error!("this member's own certificate cannot be renewed: {error}");
+            tracing::error!("cannot renew this member's self-signed certificate: {error}");
         }
     }
 
@@ -227,15 +227,15 @@ fn warn_of_dates(about: &About, clock: &dyn Clock) {
     let now = i64::try_from(clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
     let (subject, begins, ends, clock) = (&about.subject, moment(about.begins), moment(about.ends), moment(now));
     if now < about.begins {
-        tracing::error!(%subject, begins, clock, "the certificate is not valid yet: clients will refuse it. Is the clock right?");
+        tracing::error!(%subject, begins, clock, "the certificate is not valid yet: is the clock right?");
     } else if now >= about.ends {
-        tracing::error!(%subject, ends, clock, "the certificate has ended: clients will refuse it");
+        tracing::error!(%subject, ends, clock, "the certificate has expired: clients will reject it");
     }
 }
 
 fn warn_of_readers(key: &Path) {
     if std::fs::metadata(key).is_ok_and(|file| file.mode() & OTHERS_MAY_READ != 0) {
         let path = key.display();
-        tracing::warn!(%path, "everybody on this host may read the private key: `chmod o-r` it");
+        tracing::warn!(%path, "the private key is world-readable: run `chmod o-r` on it");
     }
 }

@@ -72,9 +72,11 @@ impl Told {
         for (id, member) in &now {
             let (name, url) = (&member.name, &member.peer_url);
             match (self.members.get(id).map(|before| before.role), member.role) {
-                (None, MemberRole::Learner) => tracing::info!(name, url, "a member joined, and does not vote yet"),
-                (None, MemberRole::Voter) => tracing::info!(name, url, "a member joined, and votes"),
-                (Some(MemberRole::Learner), MemberRole::Voter) => tracing::info!(name, "a member votes now"),
+                (None, MemberRole::Learner) => tracing::info!(name, url, "a member joined as a learner"),
+                (None, MemberRole::Voter) => tracing::info!(name, url, "a member joined as a voter"),
+                (Some(MemberRole::Learner), MemberRole::Voter) => {
+                    tracing::info!(name, "a learner was promoted to voter")
+                }
                 _ => {}
             }
         }
@@ -96,17 +98,17 @@ impl Told {
         let former = before.map(|id| self.name(id)).unwrap_or_default();
         match before {
             Some(id) if id != now && was_offered => {
-                tracing::info!(leader, term, former, "a new leader: the former one handed over");
+                tracing::info!(leader, term, former, "new leader: the previous one transferred leadership");
             }
             Some(id) if id != now && !self.members.contains_key(&id) => {
-                tracing::info!(leader, term, former, "a new leader: the former one is no member any more");
+                tracing::info!(leader, term, former, "new leader: the previous one was removed from the cluster");
             }
             Some(id) if id != now && is_here => {
-                tracing::info!(leader, term, former, "a new leader: nothing was heard of the former one");
+                tracing::info!(leader, term, former, "new leader: the previous one stopped responding");
             }
-            Some(id) if id != now => tracing::info!(leader, term, former, "a new leader"),
-            Some(_) => tracing::info!(leader, term, "the leader was elected again"),
-            None => tracing::info!(leader, term, "there is a leader"),
+            Some(id) if id != now => tracing::info!(leader, term, former, "new leader"),
+            Some(_) => tracing::info!(leader, term, "the leader was re-elected"),
+            None => tracing::info!(leader, term, "leader is known"),
         }
     }
 
@@ -116,8 +118,8 @@ impl Told {
         }
         let names = missing.join(", ");
         match missing {
-            [] => tracing::warn!("nobody leads, though all who vote answer: they will elect somebody"),
-            _ => tracing::warn!(missing = names, "nobody leads: these cannot be reached, and writes wait for them"),
+            [] => tracing::warn!("no leader, but all voters are reachable: waiting for an election"),
+            _ => tracing::warn!(missing = names, "no leader: writes are blocked because these voters are unreachable"),
         }
         self.missing = Some(missing.to_vec());
     }

@@ -57,7 +57,7 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
                     tracing::info!(
                         reserve = mark,
                         free = space.free,
-                        "growth is refused below this much free disk space"
+                        "writes that add data are rejected when free disk space falls below the reserve"
                     );
                 }
                 // Set here instead of during a scrape, which a hung disk would block.

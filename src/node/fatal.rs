@@ -17,7 +17,7 @@ pub(super) fn handler() -> Fatal {
     Arc::new(move |fault| {
         // Log only the first fault. The process is already exiting after that.
         if !called.swap(true, Ordering::SeqCst) {
-            tracing::error!(%fault, "storage fault: this process ends now, nothing acknowledged is lost");
+            tracing::error!(%fault, "storage fault: exiting; no acknowledged write is lost");
         }
         end();
     })

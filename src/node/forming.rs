@@ -168,7 +168,7 @@ async fn form_expected(
         if found.values().any(|Found { card, .. }| card.begun && card.cluster_id != own_cluster)
             && reception.adopted().is_none()
         {
-            tracing::info!("a cluster exists already: joining it");
+            tracing::info!("found an existing cluster: joining it");
             return self::join(&urls, reception, asker).await;
         }
         if found.len() + 1 >= expect {
@@ -223,7 +223,7 @@ async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, 
     }
     if by_key && !others.is_empty() {
         let names: Vec<&str> = others.values().map(|found| found.card.name.as_str()).collect();
-        tracing::info!(members = names.join(", "), "the others of the new cluster are known by their keys from now on");
+        tracing::info!(members = names.join(", "), "the new cluster's members are now identified by their keys");
     }
     let member = |Found { card, key }: Found| card.member(key.filter(|_| by_key));
     let mut members: BTreeMap<MemberId, Member> = others.into_iter().map(|(id, found)| (id, member(found))).collect();
@@ -248,7 +248,7 @@ async fn join(urls: &[String], reception: &Reception, asker: &Asker) -> Result<F
                 Err(why) => problems.push(why),
             }
         }
-        progress.say(format!("waiting to be taken in: {}", problems.join("; ")));
+        progress.say(format!("waiting to join the cluster: {}", problems.join("; ")));
         tokio::time::sleep(ASK_PAUSE * 5).await;
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn announce(consensus: Consensus, id: MemberId, own: Incarnatio
             }
             if known.key().is_some() && members.len() > 1 {
                 let hint = "put its peer.key back, or remove the member and add it again with an empty data directory";
-                tracing::error!("the others know this member by another key, and will not talk to it: {hint}");
+                tracing::error!("this member is registered with a different key, so its peers reject it: {hint}");
                 return;
             }
             let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;

@@ -30,7 +30,7 @@ pub(super) async fn beside<T>(listener: &Listener, tasks: &TaskSet, forming: imp
             let serving = listener.serve(api::lobby, limits, tasks.clone(), closing.clone(), DRAIN);
             tasks.spawn("lobby", serving.map(drop));
         }
-        Err(error) => tracing::warn!(%error, "nobody is told that this member waits"),
+        Err(error) => tracing::warn!(%error, "cannot serve health checks while waiting for the cluster to form"),
     }
     let formed = forming.await;
     closing.cancel();

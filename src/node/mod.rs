@@ -157,7 +157,7 @@ async fn serve_until_stopped(
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
     let mut serving = Box::pin(async {
         if !serving.await {
-            tracing::warn!("connections were cut whose requests did not end in time");
+            tracing::warn!("closed connections whose requests did not finish in time");
         }
     });
     let mut removed = false;
@@ -190,7 +190,9 @@ async fn serve_until_stopped(
     tokio::select! {
         ended = tokio::time::timeout(within, ended) => match ended {
             Ok(true) => tracing::info!("stopped"),
-            Ok(false) | Err(_) => tracing::warn!("stopped with work left after {} s: nothing acknowledged is lost", within.as_secs()),
+            Ok(false) | Err(_) => {
+                tracing::warn!("stopped with work left after {} s: no acknowledged write is lost", within.as_secs());
+            }
         },
         _ = interrupt.recv() => tracing::warn!("interrupted again: stopped with work left"),
     }

@@ -16,12 +16,12 @@ pub(super) struct Shares {
 pub(super) fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        tracing::warn!(%error, "the limit of open files could not be raised");
+        tracing::warn!(%error, "could not raise the open-file limit");
     }
     let Shares { clients, .. } = shares();
     if clients < CONNECTIONS_MAX {
         let files = limit.maximum;
-        tracing::warn!(files, connections = clients, "few files may be open (`ulimit -Hn`), and so few connections");
+        tracing::warn!(files, connections = clients, "low open-file limit (`ulimit -Hn`) restricts connections");
     }
 }
 

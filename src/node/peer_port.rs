@@ -79,7 +79,7 @@ impl Serving {
         match &self.failed {
             Some(error) if consensus.roster().list().len() > 1 => Err(super::error::setting(error.to_string())),
             Some(error) => {
-                tracing::info!("alone without a peer port, this member cannot be joined by others: {error}");
+                tracing::info!("running without a peer port, so other members cannot join: {error}");
                 Ok(())
             }
             None => Ok(()),

@@ -32,12 +32,12 @@ pub(super) fn tighten(root: &Path) {
         files.chain(dirs.clone()).filter_map(|path| Some((close(&path).err()?, path.clone()))).collect();
     if let Some((error, path)) = still_open.first() {
         let (path, count) = (path.display(), still_open.len());
-        tracing::warn!(%path, %error, count, "others may read files of the data directory: change their owner or mode");
+        tracing::warn!(%path, %error, count, "other users can read data files: fix their owner or mode");
     }
     let closed = if is_all_ours(root) { close(root) } else { Err(io::Error::other("it holds other things too")) };
     if let Err(error) = closed {
         let path = root.display();
-        tracing::info!(%path, %error, "the data directory itself stays open to others; what is in it is not");
+        tracing::info!(%path, %error, "the data directory itself stays open to others, but its files are private");
     }
 }
 

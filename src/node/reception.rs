@@ -397,7 +397,7 @@ impl Reception {
         let by_key = !met.members.is_empty();
         self.bind(identity, met).await.map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
-        tracing::info!(cluster, founder, by_key, "belongs to a new cluster, and knows its members");
+        tracing::info!(cluster, founder, by_key, "joined a newly founded cluster");
         Ok(())
     }
 

@@ -71,7 +71,7 @@ fn rebuild_state(old: &DataDir, cluster_id: u64, store: Arc<BlockStore>) -> Resu
     let (snapshots, options) = (SnapshotStore::open(Arc::new(RealDisk), old.snapshot())?, restore::machine_options());
     let found = snapshots.newest_verified()?;
     for damaged in &found.damaged {
-        tracing::warn!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, passed over");
+        tracing::warn!(path = %damaged.path.display(), fault = %damaged.fault, "skipping a damaged snapshot");
     }
     let mut state = match found.snapshot {
         Some((_, reader)) => Machines::restore(store, &options, reader)?,

@@ -46,7 +46,7 @@ pub(super) async fn run(mut hangup: Signal, reread: Reread, parts: Parts) {
             Ok(new) => parts.apply(new).await,
             Err(error) => {
                 for problem in error.problems {
-                    tracing::error!(problem, "SIGHUP: the settings are wrong, nothing has changed");
+                    tracing::error!(problem, "SIGHUP: the settings are invalid, so nothing has changed");
                 }
             }
         }
@@ -70,7 +70,7 @@ impl Parts {
                     continue;
                 }
                 if let Err(problem) = self.change(key.name, &mut now, &new).await {
-                    tracing::warn!(setting = key.name, from, to = to.value, problem, "could not be applied");
+                    tracing::warn!(setting = key.name, from, to = to.value, problem, "could not apply the setting");
                     continue;
                 }
                 tracing::info!(setting = key.name, from, to = to.value, "setting changed");

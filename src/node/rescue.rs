@@ -27,7 +27,7 @@ pub(super) async fn run(data: PathBuf, service: Service) {
     let listener = match UnixListener::bind(&path) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::info!(%error, path = %path.display(), "a forgotten password of root's cannot be set anew here");
+            tracing::info!(%error, path = %path.display(), "cannot bind the socket for resetting the root password");
             return;
         }
     };
@@ -36,7 +36,7 @@ pub(super) async fn run(data: PathBuf, service: Service) {
             Ok((stream, _)) => {
                 let answered = timeout(WITHIN, answer(stream, &service)).await;
                 if !matches!(answered, Ok(Ok(()))) {
-                    tracing::debug!("a connection for root's password was lost");
+                    tracing::debug!("a root password reset connection failed or timed out");
                 }
             }
             Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
@@ -61,7 +61,7 @@ async fn answer(mut stream: UnixStream, service: &Service) -> io::Result<()> {
             }
             match reset {
                 Ok(()) => {
-                    tracing::warn!(user = ROOT, "the password was set anew by this host's owner");
+                    tracing::warn!(user = ROOT, "the password was reset through the local socket");
                     DONE.to_owned()
                 }
                 Err(failure) => failure.to_string().replace('\n', " "),

@@ -201,7 +201,7 @@ fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> 
 
 pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
     // Every fault is also returned to the caller.
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a state is loaded"));
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while loading the state"));
     BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new).map_err(|fault| RestoreError::writing(&fault))
 }
 

@@ -245,7 +245,7 @@ async fn ask_for_place(peer: &Peer, reception: &Reception, asker: &Asker) -> Res
         }
         Err(why) => why,
     };
-    Ok(Place::NotYet(format!("waiting for {other} to take this member into the restored cluster ({why})")))
+    Ok(Place::NotYet(format!("waiting for {other} to admit this member to the restored cluster ({why})")))
 }
 
 /// Asks a restored cluster to admit this empty member. Returns `None` if no peer in `members` is forming such a cluster
@@ -285,7 +285,7 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
         if mark.awaited.len() < before
             && let Err(error) = reception.update_mark(mark).await
         {
-            tracing::warn!(%error, "could not save which members have arrived");
+            tracing::warn!(%error, "could not save which members have joined");
         }
         let now = asker.clock.monotonic();
         if let Some(twin) = reception.take_twin()
@@ -296,7 +296,7 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
                 member,
                 url,
                 cluster,
-                "one restore has made two clusters, and both take writes: run `tenure doctor`"
+                "one restore has made two clusters, and both accept writes: run `tenure doctor`"
             );
         }
         twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_SILENCE);

@@ -123,14 +123,14 @@ impl Lookup {
             match found {
                 Ok(found) => {
                     if found.is_some() && std::mem::take(&mut is_away) {
-                        tracing::info!("the identity provider's keys are there again");
+                        tracing::info!("the identity provider's keys are available again");
                     }
                     self.provider.looked(found);
                 }
                 Err(problem) => {
                     if !std::mem::replace(&mut is_away, true) {
                         let issuer = &self.provider.settings().issuer;
-                        tracing::warn!(issuer, problem, "no keys of the identity provider: those from before count");
+                        tracing::warn!(issuer, problem, "cannot load the identity provider's keys; keeping old ones");
                     }
                     self.provider.looked(None);
                 }
@@ -163,7 +163,7 @@ impl Lookup {
             std::fs::rename(&new, &path)
         });
         if let Some(Err(error)) = written.await {
-            tracing::warn!(%error, "the identity provider's keys cannot be kept for a start without it");
+            tracing::warn!(%error, "cannot cache the identity provider's keys on disk");
         }
         Ok(keys)
     }

@@ -285,6 +285,6 @@ async fn note_begun(consensus: Consensus, data: Arc<DataDir>, identity: Identity
     }
     let saved = tasks.blocking(move || data.save(&Identity { bootstrapped: true, ..identity })).await;
     if let Some(Err(error)) = saved {
-        tracing::warn!(%error, "the identity could not be updated, the next start tries again");
+        tracing::warn!(%error, "could not update the identity file; the next start will retry");
     }
 }

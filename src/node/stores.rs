@@ -58,7 +58,7 @@ pub(super) fn open(
 /// Opens the log, runs `work`, and closes the log again. Raft must not be running on this directory.
 pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
-    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "while a log is used offline"));
+    let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
     let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
     let (wal, _) = opened.map_err(|error| Fault::corrupt("the log", error.to_string()))?;
     let result = work(&wal);

@@ -51,7 +51,7 @@ impl Supervisor {
         let number = |name| variable(name)?.to_str()?.parse::<u64>().ok();
         let socket = variable("NOTIFY_SOCKET").and_then(|name| {
             let known = address(name.as_bytes());
-            known.inspect_err(|error| tracing::warn!(%error, ?name, "NOTIFY_SOCKET: no such socket can be used")).ok()
+            known.inspect_err(|error| tracing::warn!(%error, ?name, "NOTIFY_SOCKET is not a valid address")).ok()
         });
         // Ignore watchdog variables that were inherited from another process.
         let is_meant = variable("WATCHDOG_PID").is_none() || number("WATCHDOG_PID") == Some(std::process::id().into());
@@ -122,10 +122,10 @@ impl Supervisor {
                 Ok(()) => return,
                 // Retry instead of blocking, so that a hung manager does not hang this member.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(PAUSE).await,
-                Err(error) => return tracing::warn!(%error, state, "the service manager cannot be told"),
+                Err(error) => return tracing::warn!(%error, state, "cannot notify the service manager"),
             }
         }
-        tracing::warn!(state, "the service manager does not listen");
+        tracing::warn!(state, "cannot notify the service manager: its socket is full");
     }
 }
 

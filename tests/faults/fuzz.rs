@@ -336,7 +336,7 @@ fn fuzz(target: &Target, rng: &mut StdRng) {
 
 /// Runs in its own process, so that other tests do not count towards its memory.
 #[test]
-#[ignore = "run by decoders_take_anything"]
+#[ignore = "run by decoders_survive_arbitrary_input"]
 fn decoders_in_this_process() {
     let mut rng = StdRng::seed_from_u64(seed("fuzz"));
     TARGETS.iter().for_each(|target| fuzz(target, &mut rng));

@@ -11,6 +11,7 @@ pub enum TlsMode {
     Allow,
     /// Accepts plaintext and TLS, and advertises `https`.
     Prefer,
+    /// Accepts only TLS.
     Require,
 }
 
@@ -20,6 +21,7 @@ pub struct Tls {
     pub mode: TlsMode,
     /// The certificate path is empty if this member uses a self-signed certificate.
     pub files: ServerFiles,
+    /// Whether this member generates and renews a self-signed certificate.
     pub makes_own: bool,
 }
 
