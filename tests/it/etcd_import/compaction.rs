@@ -16,10 +16,10 @@ const KEYS: usize = 12_800;
 /// More changes than fit into the connection, the watch's buffers and the in-memory history together.
 const MISSED: usize = 1_000;
 const MISSED_BYTES: usize = 60_000;
-/// The bytes that the gate forwards before it closes: a few pages of the copy, but far from all.
+/// The bytes that the proxy forwards before it stalls: a few pages of the copy, but far from all.
 const LET_THROUGH: usize = 64 << 10;
 
-/// A TCP proxy in front of the target. It stalls in the middle of a copy until the test opens it.
+/// A TCP proxy in front of the target. It stalls in the middle of a copy until the test resumes it.
 struct Gate {
     url: String,
     is_shut: watch::Receiver<bool>,
