@@ -9,7 +9,8 @@
 //!   on a clock, randomness, hash order, floats, how proposals were batched, what has been trimmed, or whether the
 //!   state was restored.
 //! - A rejected command leaves no trace.
-//! - Each writing transaction raises the revision by one, and writes a key at most once.
+//! - Each writing transaction creates one revision, and writes a key at most once. It is the next revision, unless the
+//!   transaction jumps ahead by putting `REVISION_KEY`. A restore also skips revisions.
 //! - There is one writer (`Machine`). Readers hold views (`Reader`, `View`) and never see half a batch.
 //! - All access to the state requires an `Authorized` request.
 //!

@@ -36,11 +36,11 @@ use std::sync::Arc;
 
 pub struct Machines {
     cluster: Arc<Cluster>,
-    /// The stores by namespace, except one that is away on another thread (see `Away`).
+    /// The stores by namespace, except one that is detached and runs on another thread (see `Away`).
     stores: BTreeMap<NamespaceId, Store>,
     /// The sum of the stores' hashes.
     hash: u128,
-    /// The terms that began while `default` was away. It records them when it is back.
+    /// The terms that began while `default` was detached. It records them when it is reattached.
     missed_terms: Vec<TermStart>,
     readers: Readers,
 }
@@ -141,14 +141,14 @@ impl Machines {
         Ok(all)
     }
 
-    /// Returns a namespace's store, or `None` if the namespace does not exist or is away.
+    /// Returns a namespace's store, or `None` if the namespace does not exist or is detached.
     #[must_use]
     pub fn get(&self, namespace: NamespaceId) -> Option<&Machine> {
         self.stores.get(&namespace).map(|store| &store.machine)
     }
 
     /// Runs `change` on a store and updates the combined hash. Returns `None` if the namespace does not exist or is
-    /// away.
+    /// detached.
     pub(super) fn update<T>(&mut self, namespace: NamespaceId, change: impl FnOnce(&mut Machine) -> T) -> Option<T> {
         let store = self.stores.get_mut(&namespace)?;
         let result = change(&mut store.machine);
@@ -200,13 +200,13 @@ impl Machines {
         self.cluster.now_ms
     }
 
-    /// The hash of all stores. It is incomplete while a namespace is away.
+    /// The hash of all stores. It is incomplete while a namespace is detached.
     #[must_use]
     pub fn state_hash(&self) -> u128 {
         self.hash
     }
 
-    /// Copies the cluster's state from `default`, unless that is away.
+    /// Copies the cluster's state from `default`, unless it is detached.
     fn reload_cluster(&mut self) {
         if let Some(default) = self.get(DEFAULT_ID) {
             self.cluster = Cluster::from_default_store(&default.root);
@@ -286,7 +286,7 @@ impl Machines {
         Ok(self.readers.root().view().revision())
     }
 
-    /// Returns images of all stores as of the last applied entry. No namespace may be away.
+    /// Returns images of all stores as of the last applied entry. No namespace may be detached.
     #[must_use]
     pub fn image(&self) -> Images {
         Images(self.stores.iter().map(|(id, store)| (*id, store.machine.image())).collect())

@@ -46,7 +46,8 @@ pub use reply::{KeyValue, OpReply, RangeReply, Reply, TxnReply};
 pub use shell::quote;
 
 /// A store-wide revision. 1 is the empty store, every write transaction adds one, so the first
-/// write is revision 2 (as in etcd). Never negative; below 2^53 so that JSON readers keep it exact.
+/// write is revision 2 (as in etcd). A restore, or a put of `key::REVISION_KEY`, can skip revisions.
+/// Never negative; below 2^53 so that JSON readers keep it exact.
 pub type Revision = i64;
 
 /// A lease's id: random, positive, chosen by the proposer. 0 means "no lease".

@@ -1,7 +1,7 @@
-//! Applies a long command on another thread, while the log continues for the other namespaces. Its namespace is "away"
-//! until the store is put back.
+//! Applies a long command on another thread, while the log continues for the other namespaces. Its store is detached
+//! until the command has finished, and is then reattached.
 //!
-//! Invariants: at most one namespace is away, and no entry that affects it, or all namespaces, is applied meanwhile.
+//! Invariants: at most one namespace is detached. No entry that affects it, or all namespaces, is applied meanwhile.
 //! The result is therefore the same as applying the command in log order, and members need not agree on what is long.
 
 use super::entry::changes_cluster;
@@ -43,7 +43,7 @@ impl Readers {
     }
 }
 
-/// Whether this entry must wait until the namespace `away` is back.
+/// Whether this entry must wait until the namespace `away` is reattached.
 #[must_use]
 pub fn concerns(batch: &Batch, away: NamespaceId) -> bool {
     batch.proposals.iter().any(|proposal| match &proposal.command {
@@ -71,7 +71,9 @@ impl Machines {
         Ok(Some(Away { namespace, alone, at, batch: batch.clone() }))
     }
 
-    /// Puts the store back. The state is then the same as if the entry had been applied in log order.
+    /// Reattaches the store that `detach` took out.
+    ///
+    /// The state is then the same as if the entry had been applied in log order.
     pub fn take_back(&mut self, Back { machine, told, .. }: Back) -> Changes {
         self.put(told.namespace, machine);
         self.record_progress();

@@ -35,7 +35,7 @@ impl Machines {
         self.get(namespace).map(|machine| machine.image().alone())
     }
 
-    /// Applies a log entry that restores a backup, with `Machine::succeed`. No namespace may be away.
+    /// Applies a log entry that restores a backup, with `Machine::succeed`. No namespace may be detached.
     ///
     /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps

@@ -133,7 +133,7 @@ impl Machines {
         self.apply_entry(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
     }
 
-    /// Writes the cluster's log time, position and membership to `default`, unless that is away.
+    /// Writes the cluster's log time, position and membership to `default`, unless it is detached.
     pub(super) fn record_progress(&mut self) {
         if self.get(DEFAULT_ID).is_some() {
             let (cluster, missed) = (Arc::clone(&self.cluster), std::mem::take(&mut self.missed_terms));
@@ -262,7 +262,7 @@ impl Machines {
         if namespace == DEFAULT_ID || matches!(fault, Fault::Io { .. }) {
             return Err(fault);
         }
-        tracing::error!(namespace, %fault, "a namespace is broken, and only read from now on: restore a backup of it");
+        tracing::error!(namespace, %fault, "a fault made this namespace read-only: restore it from a backup");
         self.update(namespace, |machine| {
             machine.root = Root::clone(&machine.published.newest());
             machine.pending.clear();

@@ -507,10 +507,11 @@ impl View {
         Ok(self.root.auth.users().map(|name| name.to_string()).collect())
     }
 
-    /// A role's permissions; `None` for `root`, which has all.
+    /// Returns a role's permissions, or `None` for `root`, which has all.
     ///
     /// # Errors
-    /// As `allows`; `RoleNotFound`.
+    /// As `allows`; `RoleNotFound`. That includes `root` unless a role of that name was added, although users can be
+    /// granted `root` without it.
     pub fn role(&self, caller: &Caller, name: &str) -> Result<Option<Vec<Permission>>, Rejection> {
         self.allows(caller, &Need::Role(name.to_owned()))?;
         match (self.root.auth.role(name), self.ready_role(name)) {

@@ -11,7 +11,7 @@ impl Source<'_> {
     pub(crate) fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
         let Numbers { revision: current, compacted, .. } = self.root.numbers;
         let oldest = compacted.max(1);
-        // Every revision above `high` was written later. Every revision above the compacted one has a record.
+        // Every revision above `high` was written later. A skipped revision gets the time of the next stored one.
         let (mut low, mut high, mut is_dated) = (oldest, current, false);
         while low < high {
             let middle = high - (high - low) / 2;

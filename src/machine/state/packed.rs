@@ -4,8 +4,8 @@
 //! tree itself because its nodes reserve spare capacity.
 //!
 //! Invariants: rows ascend within a run and from run to run. No run is empty or longer than `RUN_MAX`. A run is keyed
-//! by a bound that is at most its first row and above every earlier row, except that the first run's bound may be too
-//! high. Cloning is O(1), and a change copies one run and the tree's path to it.
+//! by a bound that is at most its first row and above every earlier row. Cloning is O(1), and a change copies one run
+//! and the tree's path to it.
 
 use imbl::OrdMap;
 use std::cmp::Ordering;

@@ -284,7 +284,7 @@ fn each_namespace_is_what_it_would_be_alone() {
     }
 }
 
-/// Terms begin and members change while a namespace is away. `default` must record all of that when it is back.
+/// Terms begin and members change while a namespace is detached. `default` must record that once it is reattached.
 #[test]
 fn a_namespace_that_is_away_for_several_entries_changes_no_result() {
     for seed in 0..short_or_long(4, 25) {

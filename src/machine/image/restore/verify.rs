@@ -1,8 +1,8 @@
 //! Checks an image as a stream, with the same result as loading it: order, counts, references and the state hash.
 //!
 //! The hash covers the newest version of each key, but an image is in revision order. So a short digest of each version
-//! goes onto one of many piles, chosen by its key, and the piles are summed one by one. Only leases, users and the other
-//! small tables are loaded.
+//! goes into one of many partitions, chosen by its key, and these are summed one by one. Only leases, users and the
+//! other small tables are loaded.
 
 use super::{Restore, Restored, WRITTEN_TWICE, corrupt, decode, empty};
 use crate::machine::image::{NAMESPACE, RECORDS};
@@ -22,13 +22,13 @@ use twox_hash::XxHash3_128;
 
 const PILES: usize = 256;
 const DIGEST_BYTES: usize = 56;
-/// How many digests a pile keeps in memory before it writes them to the `Spill`. Tests use 1 to cover that path.
+/// How many digests a partition keeps in memory before it writes them to the `Spill`. Tests use 1 to cover that path.
 const BUFFERED: usize = if cfg!(test) { 1 } else { 256 };
 
 /// Temporary storage outside of memory.
 pub(crate) trait Spill {
     fn append(&mut self, pile: usize, bytes: &[u8]) -> io::Result<()>;
-    /// Returns what was appended, and empties the pile.
+    /// Returns what was appended, and empties the partition.
     fn take(&mut self, pile: usize) -> io::Result<Box<dyn Read>>;
 }
 
@@ -159,7 +159,7 @@ impl Piles<'_> {
         Ok(())
     }
 
-    /// Empties a pile, and returns the newest digest of each key in it.
+    /// Empties a partition, and returns the newest digest of each key in it.
     fn take_newest(&mut self, number: usize) -> Result<BTreeMap<u128, Digest>, Fault> {
         let Pile { buffer, count } = std::mem::take(&mut self.piles[number]);
         let spilled =
